@@ -359,5 +359,5 @@ def pytest_before_failures(terminalreporter: Any) -> Generator[None, object, obj
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
-    """Print witnesses, remarks, the verdicts with a warning (all with -v), and the totals."""
+    """Print witnesses and the totals, and with -v also the remarks and all verdicts."""
     summarize_session(terminalreporter, config)

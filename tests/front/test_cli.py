@@ -457,7 +457,9 @@ def test_a_fault_that_cannot_happen_gets_a_note(project: Project) -> None:
     scenario = "lambda: World.of(Counter('a'), faults=Faults(drops=1))"
     project.count("p.py", f"from happysim import Faults\np = always({scenario})(bool)\n")
     said = project.run("check", "p.py")
-    assert said.code == 0
+    assert (said.code, "drops" in said.out) == (0, False)
+    assert said.flat.endswith("; 1 with a note, which -v shows")
+    said = project.run("check", "p.py", "-v")
     assert re.search(r"Holds \(exhaustive\).* note: .*drops", said.flat)
 
 

@@ -151,21 +151,32 @@ def test_a_sample_is_the_same_on_both_kernels_and_with_workers(checked, monkeypa
 
 
 def test_a_sample_names_the_handlers_that_never_ran(checked):
-    text, _ = checked("""
+    model = """
 class Deaf(Follower):
     @on.timer("never")
     def wake(self, host): ...
 
 prop = always(lambda: World.of(Leader("leader"), Deaf("a"), Deaf("b")))(fine)
-""")
-    assert "no fault was injected; never ran: Deaf.wake" in text
-    assert "the budget ran out" not in text
+"""
+    text, (result,) = checked(model, "-v")
+    assert "never ran: Deaf.wake" in text
+    assert result["details"]["budget"]["never_ran"] == ["Deaf.wake"]
+
+
+def test_a_sample_gets_one_line_and_json_has_the_rest(checked):
+    text, (result,) = checked(f"prop = {STYLES['nodes']}", "--budget", "0.1")
+    budget = result["details"]["budget"]
+    line = f"proved while {budget['proved_while']}; no proof, because {budget['no_proof']}"
+    assert text.endswith(f" s {line}; -v has a bound for within= 1 sampled, no violation")
+    assert "@bounded(within=" in budget["hint"]
+    assert budget["hint"] in result["verdict"]["notes"]
+    assert budget["hint"] in checked(f"prop = {STYLES['nodes']}", "--budget", "0.1", "-v")[0]
 
 
 @pytest.mark.slow
 def test_the_properties_of_one_search_do_not_repeat_its_account(checked):
     text, _ = checked("one = always(beating)(fine)\ntwo = always(beating)(lambda world: True)")
-    assert (text.count("faults injected"), text.count("as above")) == (1, 1)
+    assert (text.count("no proof"), text.count("as above")) == (1, 1)
 
 
 LOSSY = """
@@ -253,8 +264,8 @@ def test_the_advice_to_lift_the_budget_is_given_only_near_the_end(checked, monke
     monkeypatch.setitem(budgets.BUDGETS_TO_END, budgets.Outlook.ENDING, 1)
     # Only the breadth-first search can prove a property that reads the messages.
     model = "prop = always(counters, count=7, most=6)(lambda world: not world.in_flight)"
-    assert "--budget=none lets it finish" in checked(model, "--budget", "0.3")[0]
-    far = checked(model, "--budget", "0.05")[0]
+    assert "--budget=none lets it finish" in checked(model, "--budget", "0.3", "-v")[0]
+    far = checked(model, "--budget", "0.05", "-v")[0]
     assert "seems finite but too large" in far
     assert "--budget=none" not in far
 
@@ -397,27 +408,23 @@ def test_an_endless_model_passes_a_long_check(checked):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("option", ["--happysim-budget=0.05", "-ohappysim_budget=0.05"])
-def test_pytest_says_why_each_sample_has_no_proof(pytester, option):
+def test_verbose_pytest_says_why_each_sample_has_no_proof(pytester, option):
     finite = "always(counters, count=6, most=60)(counted)"
     tests = f"test_beats = {STYLES['nodes']}\ntest_counts = {finite}\n"
     pytester.makepyfile(test_p=MODELS + tests)
-    result = Runner(pytester)("-q", "--disable-warnings", option)
+    result = Runner(pytester)("-v", option)
     result.assert_outcomes(passed=2)
-    assert " ".join(" ".join(result.outlines[1:-1]).split()) == (
-        "note: test_p.py: test_beats: proved while every `heard` of Follower is at most 1; "
-        "no proof, because `heard` of Follower keeps growing; for a verdict of Holds, write "
-        "@bounded(within=lambda world: all(each.heard <= 1 for each in world.nodes(Follower))) "
-        "above `def beating`; runs beyond a bound are only sampled "
-        "note: test_p.py: test_counts: no proof, because the model seems finite but too large; "
-        "for a proof, use fewer nodes, faults or operations "
-        "happysim: 2 sampled, no violation"
-    )
+    said = " ".join(result.stdout.str().split())
+    assert "proved while every `heard` of Follower is at most " in said
+    assert "no proof, because `heard` of Follower keeps growing" in said
+    assert "hint: for a verdict of Holds, write @bounded(within=" in said
+    assert "finite but too large; for a proof, use fewer nodes, faults or operations" in said
 
 
 @pytest.mark.parametrize(
     ("options", "outcome", "said"),
     [
-        ("", "passed", "0 exhaustive, 1 sampled"),
+        ("", "passed", "happysim: 1 sampled, no violation"),
         ("budget='soon'", "failed", "give a number above 0"),
         slow_case("max_worlds=40", "failed", "the state budget ran out"),
     ],

@@ -50,5 +50,5 @@ LIED = "faults injected: Byzantine lies"
 )
 def test_a_sample_says_whether_a_node_has_lied(project, lies, timing, expected):
     project.write("p.py", MODEL.format(lies=lies, timing=timing))
-    said = project.run("check", "p.py", "--workers", "1", "--budget", "0.03")
+    said = project.run("check", "p.py", "--workers", "1", "--budget", "0.03", "-v")
     assert expected in " ".join(said.out.split())

@@ -122,6 +122,6 @@ def test_the_command_tries_each_kind_of_finer_step(tmp_path):
 
 def test_a_marked_test_tries_each_kind_of_finer_step(pytester):
     pytester.makepyfile(PROGRAMS + TESTS)
-    result = pytester.runpytest_subprocess()
+    result = pytester.runpytest_subprocess("-v")
     result.assert_outcomes(failed=2, passed=1)
-    result.stdout.fnmatch_lines(["*test_any_order: sampled: not all orders of a set*"])
+    result.stdout.fnmatch_lines(["  test_any_order*sampled*", "    not all orders of a set*"])

@@ -1,4 +1,4 @@
-"""An exception that is not a violation is still shown, without -v."""
+"""An exception that is not a violation is counted in the totals, and shown with -v."""
 
 from __future__ import annotations
 
@@ -40,7 +40,8 @@ def test_a_summary_has_the_note_once_also_for_the_rows_of_workers():
     prop = no_deadlock(gathering, error=KeyError)
     report = explore(prop.scenario, prop)
     row = Row.loads(row_of("file", result_of(prop, report), report).dumps())
-    text = " ".join(omission_lines([row, row], Screen(print, None)))
+    assert row.has_note
+    text = " ".join(omission_lines([row, row], Screen(print, None), is_verbose=True))
     assert text.count("note: KeyError (") == 1
 
 
@@ -66,4 +67,5 @@ def test_a_missing_attribute_is_a_doubt_only_for_a_module(is_of_module):
     (note,) = (note for note in report.notes if note.startswith("AttributeError"))
     assert note.is_doubt == is_of_module
     row = row_of("file", result_of(prop, report), report)
-    assert is_of_module or "AttributeError" in " ".join(omission_lines([row], Screen(print, None)))
+    lines = omission_lines([row], Screen(print, None), is_verbose=True)
+    assert is_of_module or "AttributeError" in " ".join(lines)

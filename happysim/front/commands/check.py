@@ -82,7 +82,7 @@ def add_arguments(check: argparse.ArgumentParser) -> None:
         "-v",
         "--verbose",
         action="store_true",
-        help="give every note of a verdict in full, and the transitions and depth of its search",
+        help="also print the notes and hints of a pass, the size of each search, and its progress",
     )
     add_json(check)
     _add_output(check.add_argument_group("output"))
@@ -115,8 +115,7 @@ def _add_output(group: Any) -> None:
         "--summary",
         action="store_true",
         help="end with the counts of each file, and list only the properties that failed, are "
-        "inconclusive, have a note on something that was not checked, or have one of pytest's "
-        "marks skip, skipif and xfail; clean samples are only counted",
+        "inconclusive, or have one of pytest's marks skip, skipif and xfail",
     )
     add(
         "--show",
@@ -178,7 +177,8 @@ def _check_targets(options: argparse.Namespace, console: Console) -> int:
     check_shared(options, len(groups))
     homes = {prop: path for path, prop in found}
     folder = options.save or Path(TRACE_FOLDER)
-    reporter = Reporter(Screen.of(console), folder, options.verbose, options.full)
+    screen = Screen.of(console, is_quiet=not options.verbose)
+    reporter = Reporter(screen, folder, options.verbose, options.full)
     results = CheckResults(options, reporter, homes, expected, errors, chosen)
     runner = results.runner
     runner.long = long

@@ -10,6 +10,7 @@ from happysim.front.reporting.evidence_text import evidence_fields
 from happysim.front.reporting.json_output import Document, Fields, verdict_fields
 from happysim.front.reporting.reporter import Shown
 from happysim.front.reporting.results import PropertyResult, ResultStatus, error_behind
+from happysim.front.reporting.rows import Row, idle_handlers, row_of
 from happysim.spec.budget import budget_sample_of
 from happysim.spec.property import Property
 from happysim.spec.report import JobOutcome, JobTotals, Report
@@ -36,6 +37,8 @@ def add_result(
     verdict = result.verdict
     is_error = error_behind(verdict) is not None
     unsaved = [printed.unsaved] if printed and printed.unsaved else []
+    row = row_of(str(file), result, report)
+    notes = [*report.notes_on(result.prop), *filter(None, [row.offer]), *unsaved]
     counts = {"states": report.worlds, "transitions": report.steps, "runs": report.runs}
     depth = {} if report.is_simulated else {"depth": report.depth}
     document.add(
@@ -43,9 +46,7 @@ def add_result(
         "error" if is_error else result.status,
         result.text,
         file=file,
-        verdict=None
-        if is_error
-        else verdict_fields(verdict, [*report.notes_on(result.prop), *unsaved]),
+        verdict=None if is_error else verdict_fields(verdict, notes),
         counts={**counts, **depth, "seconds": round(report.seconds, 3)},
         run=run,
         trace=printed.trace if printed else None,
@@ -55,7 +56,7 @@ def add_result(
             "checkpoint": report.checkpoint,
             "violated": verdict.of.name if verdict.broken and not is_error else None,
             "evidence": evidence_fields(result.prop, report),
-            "budget": _budget_fields(verdict),
+            "budget": _budget_fields(verdict, row, report),
             "jobs": report.jobs and _job_fields(report.jobs, verdict.of),
         },
     )
@@ -105,7 +106,7 @@ def _unsearched(mark: Expectation | None) -> Fields:
     }
 
 
-def _budget_fields(verdict: Verdict) -> Fields | None:
+def _budget_fields(verdict: Verdict, row: Row, report: Report) -> Fields | None:
     if (sample := budget_sample_of(verdict)) is None:
         return None
     return {
@@ -113,6 +114,10 @@ def _budget_fields(verdict: Verdict) -> Fields | None:
         "faults": [*sample.faults],
         "may_be_finite": sample.may_be_finite,
         "capped": sample.is_capped,
+        "never_ran": idle_handlers(report),
+        "proved_while": row.proved_while or None,
+        "no_proof": sample.missing_proof and sample.missing_proof.cause,
+        "hint": row.offer or None,
     }
 
 

@@ -184,8 +184,9 @@ class CheckResults(Observer):
         self.alike.setdefault(text, []).append(self.errors[-1])
 
     def on_overrun(self, queued: ScenarioSearch, text: str) -> None:
-        """See `Observer`."""
-        log(f"{queued.where}: {text}")
+        """Say why `queued` goes on; without -v, only if it may never end. See `Observer`."""
+        if queued.is_waiting or self.reporter.is_verbose:
+            log(f"{queued.where}: {text}")
 
     def on_jobs(self, queued: ScenarioSearch, series: Series, job: Job | None) -> None:
         """Print the new failures of `series`, and the command that repeats their `job`."""
@@ -247,7 +248,10 @@ class CheckResults(Observer):
                 log(why)
 
     def on_end(self, search: ScenarioSearch, /) -> None:
-        """Add notes to the report of `search`. Log its verdicts at once, if the check is slow."""
+        """Add notes to the report of `search`. Log its verdicts at once, if the check is slow.
+
+        Without -v, passes wait for the summary.
+        """
         assert search.report is not None
         if self.findings is None and not self.runner.is_interrupted:
             search.report = self._search_near_saved_runs(search, search.report)
@@ -256,11 +260,12 @@ class CheckResults(Observer):
         if is_last or self.runner.is_interrupted or not self.is_slow:
             return
         report = self.as_shown(search, search.report)
+        logs_passes = self.reporter.is_verbose and not self.options.summary
         for prop in search.properties:
             row = self.row(prop, report)
-            is_plain = self.result(prop, report).status is ResultStatus.PASSED
+            passes = self.result(prop, report).status is ResultStatus.PASSED
             is_listed_later = prop.is_in_suite or row.search_without_time
-            if not is_listed_later and not (self.options.summary and is_plain):
+            if not is_listed_later and (logs_passes or not passes):
                 log(f"{search.path}::{prop.name}: {row.headline}")
 
     def growth(self, search: ScenarioSearch, scenario_copy: Scenario) -> str:

@@ -20,7 +20,7 @@ from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import run_of_verdict, verdict_record
 from happysim.front.reporting.long_summary import LongSummary, Unchecked, Why
 from happysim.front.reporting.long_summary_output import json_fields, terminal_blocks
-from happysim.front.reporting.reporter import not_checked, with_caveats
+from happysim.front.reporting.reporter import not_checked, with_notes
 from happysim.front.reporting.results import (
     PropertyResult,
     ResultStatus,
@@ -179,8 +179,10 @@ class CheckSummary:
         for text in errors:
             document.error(text)
         if never := (coverage_text if self.options.coverage else never_ran)(reports):
-            reporter.write([plain(never)])
             document.notes += never.splitlines()
+            is_red = any(row.outcome in (Outcome.FAILED, Outcome.INCONCLUSIVE) for row in rows)
+            if self.options.coverage or reporter.is_verbose or is_red:
+                reporter.write([plain(never)])
         reporter.write(_resume_line(report.checkpoint) for report in reports if report.checkpoint)
         if self.results.is_slow and slower_kernel():
             log(f"\nhappysim: {slower_kernel()}")
@@ -200,7 +202,7 @@ class CheckSummary:
         if not reports and not errors and not interrupted:
             log("\nhappysim: nothing was checked: every property is skipped")
         more = [
-            with_caveats(rows),
+            with_notes(rows, reporter.is_verbose),
             f"{count_of(failing_traces, 'saved trace')} still failing" if failing_traces else "",
             not_checked(len(errors) + len(self.results.after_error)),
             "interrupted, the rest was not checked" if interrupted else "",

@@ -21,8 +21,10 @@ _TRANSIENT_AFTER = 1.0
 class SessionProgress:
     """Makes the progress display of each search of a session."""
 
-    def __init__(self, output: TerminalOutput) -> None:
-        self._output, self._history, self._reports = output, ProgressHistory(), 0
+    def __init__(self, output: TerminalOutput, is_quiet: bool) -> None:
+        self._output = output
+        self._history = ProgressHistory(is_quiet)
+        self._reports = 0
 
     def __call__(self, title: str) -> ProgressLog:
         if self._reports != self._output.reports:  # A dot has ended the wait.

@@ -21,14 +21,14 @@ from happysim.front.plugin.keys import (
 )
 from happysim.front.plugin.verified_rows import verdict_reports
 
-# The user properties of an item that the summary prints, each once.
+# The user properties of an item that the summary prints, each once. Those of a pass need -v.
 _REMARKS = "policy", "left_out"
 # If searches take more seconds than this, a slow kernel is mentioned.
 _LONG = 5.0
 
 
 def summarize_session(terminal: Any, config: pytest.Config) -> None:
-    """Print witnesses, remarks, the verdicts with a warning (all with -v), and the totals."""
+    """Print witnesses and the totals, and with -v also the remarks and all verdicts."""
     all_reports = [report for reports in terminal.stats.values() for report in reports]
     calls = [report for report in all_reports if getattr(report, "when", "") == "call"]
     of_verify = [verdict for report in all_reports for verdict in verdict_reports(report)]
@@ -42,16 +42,19 @@ def summarize_session(terminal: Any, config: pytest.Config) -> None:
         terminal.section("witnesses")
         terminal.line("\n\n".join(witnesses))
 
-    notes = sorted({remark for name in _REMARKS for remark in _recorded(ours, name)})
+    is_verbose = config.getoption("verbose") >= 1
+    explained = [report for report in ours if is_verbose or report.failed]
+    notes = sorted({remark for name in _REMARKS for remark in _recorded(explained, name)})
+    if is_verbose:
+        notes += _cache_notes(calls + of_verify)
+        notes += _left_to_tests(config)
+        if sum(report.duration for report in with_rows) >= _LONG:
+            notes += filter(None, [import_module("happysim.kernel.switch").slower_kernel()])
     notes += sorted(
         text for call in calls for name, text in call.user_properties if name == UPDATED
     )
-    notes += _cache_notes(calls + of_verify, config)
-    notes += _left_to_tests(config)
     notes += _skipped_by_suites(ours)
     notes += _every_order_summary(every_order, config)
-    if sum(report.duration for report in with_rows) >= _LONG:
-        notes += filter(None, [import_module("happysim.kernel.switch").slower_kernel()])
     for note in notes:
         terminal.line(f"happysim: {note}")
 
@@ -91,12 +94,10 @@ def _is_every_order(report: Any) -> bool:
     return any(entry[0] == MARK for entry in getattr(report, "user_properties", ()))
 
 
-def _cache_notes(reports: list[Any], config: pytest.Config) -> list[str]:
-    """Count the traces among `reports` with a cached search. With -v, say why others ran."""
-    notes = []
-    if config.getoption("verbose") >= 1:
-        reasons = {getattr(report, "happysim_why_searched", "") for report in reports}
-        notes += sorted(reasons - {""})
+def _cache_notes(reports: list[Any]) -> list[str]:
+    """Say why the searches of `reports` ran, and count the traces with a cached search."""
+    reasons = {getattr(report, "happysim_why_searched", "") for report in reports}
+    notes = sorted(reasons - {""})
     traces = [report for report in reports if report.nodeid.endswith(".trace::replay")]
     if cached := _recorded(traces, CACHED):
         notes.append(f"traces that were replayed with a cached search: {len(cached)}")
@@ -120,12 +121,10 @@ def _skipped_by_suites(reports: list[Any]) -> list[str]:
 
 
 def _left_to_tests(config: pytest.Config) -> list[str]:
-    left = config.stash.get(LEFT_TO_TESTS, [])
-    if not left or config.getoption("collectonly"):
+    if config.getoption("collectonly"):
         return []
-    if config.getoption("verbose") >= 1:
-        return [f"{name} was not collected, because tests use it" for name in left]
-    return [f"properties not collected because tests use them: {len(left)}; -v lists them"]
+    left = config.stash.get(LEFT_TO_TESTS, [])
+    return [f"{name} was not collected, because tests use it" for name in left]
 
 
 def _every_order_summary(reports: list[Any], config: pytest.Config) -> list[str]:

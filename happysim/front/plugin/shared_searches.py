@@ -345,9 +345,10 @@ class SharedSearches(Observer):
             self.new_growth(queued, scenario)
 
     def on_overrun(self, queued: TestsSearch, text: str) -> None:
-        """See `Observer`."""
-        if has_terminal(config := self.session.config):
-            reporter = reporter_of(config)
+        """Say why `queued` goes on; without -v, only if it may never end. See `Observer`."""
+        config = self.session.config
+        reporter = reporter_of(config)
+        if has_terminal(config) and (queued.is_waiting or reporter.is_verbose):
             reporter.write(reporter.screen.wrapped(f"{queued.scenario}: {text}"))
 
     def on_end(self, queued: TestsSearch) -> None:

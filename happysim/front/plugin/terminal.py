@@ -12,15 +12,11 @@ from happysim.front.plugin.session_progress import SessionProgress
 from happysim.front.plugin.settings import search_settings
 from happysim.front.plugin.terminal_output import TerminalOutput
 from happysim.front.reporting.evidence_text import merged
-from happysim.front.reporting.reporter import Reporter, not_checked, with_caveats
+from happysim.front.reporting.reporter import Reporter, not_checked, with_notes
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen, is_unicode
-from happysim.front.reporting.totals import Outcome, totals
-from happysim.front.reporting.verdict_lines import (
-    omission_lines,
-    sample_lines,
-    verdict_lines,
-)
+from happysim.front.reporting.totals import Outcome, passes_text, totals
+from happysim.front.reporting.verdict_lines import omission_lines, verdict_lines
 
 _PREFIX = "--happysim-"
 _REPORTER = pytest.StashKey[Reporter]()
@@ -30,9 +26,11 @@ def reporter_of(config: pytest.Config) -> Reporter:
     """Return the session's reporter. Its diagrams fit the terminal, and have no colors."""
     if _REPORTER not in config.stash:
         output = TerminalOutput(config, terminal_width(config))
-        screen = Screen(output.write, SessionProgress(output), output.width, _is_ascii(config))
+        is_verbose = config.getoption("verbose", 0) >= 1
+        progress = SessionProgress(output, is_quiet=not is_verbose)
+        screen = Screen(output.write, progress, output.width, _is_ascii(config))
         folder = config.rootpath / config.getoption("happysim_save")
-        is_verbose, is_full = config.getoption("verbose", 0) >= 1, config.getoption("happysim_full")
+        is_full = config.getoption("happysim_full")
         config.stash[_REPORTER] = Reporter(screen, folder, is_verbose, is_full)
     return config.stash[_REPORTER]
 
@@ -67,33 +65,43 @@ def exit_if_interrupted(config: pytest.Config, text: str) -> None:
 
 
 def summarize(terminal: Any, reports: Sequence[Any]) -> None:
-    """Print the verdicts of `reports`: all with -v, and else only the passes with a caveat."""
+    """Print the totals of `reports`. Before them, print all verdicts with -v, and else no pass."""
     reporter = reporter_of(terminal.config)
     screen = replace(reporter.screen, has_color=terminal.hasmarkup)
-    rows = rows_of(reports)
-    rest = [report for report in reports if not report.happysim_row]
-    outcomes = [row.outcome for row in rows] + [Outcome.SKIPPED for each in rest if each.skipped]
-    more = _cached(rows), with_caveats(rows), not_checked(sum(each.failed for each in rest))
-    rows.sort(key=lambda row: row.home)
-    doubtful = [row for row in rows if row.has_caveat and not row.search_without_time]
-    listed = rows if reporter.is_verbose else [_caveats_of(row) for row in doubtful]
-    samples = [row.sample for row in rows]
-    lines = [*verdict_lines(listed, screen, reporter.is_verbose, _PREFIX)]
+    rows = sorted(rows_of(reports), key=lambda row: row.home)
     if reporter.is_verbose:
-        for (group, name), found in merged(samples, True).items():
-            if str(found):
-                lines += screen.wrapped(f"evidence in {group}[{name}]: {found}")
-    if lines:
-        terminal.section("verdicts" if reporter.is_verbose else "happysim notes")
-        for line in lines:
-            terminal.line(line)
-    if any(row.short_reason for row in rows):  # The budget has ended a search.
+        _print_verdicts(terminal, rows, screen)
+    else:
+        _print_caveats(terminal, [row for row in rows if not row.outcome.is_pass], screen)
+    if any(row.missing_proof for row in rows):  # The budget has ended a search.
         chosen, _ = search_settings(terminal.config)
         if note := chosen.smaller_budget_note("--happysim-budget"):
             terminal.line(f"happysim: {note}")
-    last = screen.wrapped(f"happysim: {totals(outcomes, *more)}")
-    sampled = () if reporter.is_verbose else sample_lines(rows, screen, _PREFIX)
-    for line in (*omission_lines(rows, screen), *sampled, *last):
+    rest = [report for report in reports if not report.happysim_row]
+    outcomes = [row.outcome for row in rows] + [Outcome.SKIPPED for each in rest if each.skipped]
+    passes = passes_text(row.pass_kind for row in rows if row.outcome is Outcome.PASSED)
+    noted = with_notes(rows, reporter.is_verbose)
+    errors = not_checked(sum(report.failed for report in rest))
+    terminal.line(f"happysim: {totals(outcomes, _cached(rows), noted, errors, passes=passes)}")
+
+
+def _print_verdicts(terminal: Any, rows: Sequence[Row], screen: Screen) -> None:
+    """Print each of `rows` with all its notes, and the evidence of their scenarios."""
+    lines = [*verdict_lines(rows, screen, True, _PREFIX)]
+    for (group, name), found in merged((row.sample for row in rows), True).items():
+        if str(found):
+            lines += screen.wrapped(f"evidence in {group}[{name}]: {found}")
+    if lines:
+        terminal.section("verdicts")
+        terminal.line("\n".join(lines))
+
+
+def _print_caveats(terminal: Any, rows: Sequence[Row], screen: Screen) -> None:
+    """Print the notes of `rows` that say what was not checked."""
+    doubtful = [_caveats_of(row) for row in rows if row.has_caveat and not row.search_without_time]
+    if doubtful:
+        terminal.section("happysim notes")
+    for line in (*verdict_lines(doubtful, screen), *omission_lines(rows, screen, False)):
         terminal.line(line)
 
 
@@ -118,4 +126,4 @@ def _with_marks(row: Row, report: Any) -> Row:
 def _caveats_of(row: Row) -> Row:
     own = tuple(note for note in row.own if note.is_caveat)
     shared = tuple(note for note in row.shared if note.is_caveat)
-    return replace(row, own=own, shared=shared, missing_proof=None)
+    return replace(row, own=own, shared=shared)

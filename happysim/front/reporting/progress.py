@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 _EVERY_SECONDS = 0.2
 # The seconds before the first line of a log, and the most between two.
 _FIRST_SECONDS, _SILENCE_MAX = 5.0, 300.0
+# The seconds before the first line of a quiet log: longer than a search within the default budget.
+_QUIET_SECONDS = 120.0
 # A shorter search gets no line, however long the searches before it have taken.
 _SHORT_SECONDS = 0.5
 # Counts that are older look like a hang, so the line says how far the current run is instead.
@@ -44,10 +46,12 @@ class ProgressHistory:
     """What the successive displays of one screen remember.
 
     Attributes:
+        is_quiet: Whether a log reports only a search that takes unusually long.
         waited: The seconds of earlier displays, which count towards the first line.
         logged_at: The `time.perf_counter()` of the last line.
     """
 
+    is_quiet: bool = False
     waited: float = 0.0
     logged_at: float = -math.inf
 
@@ -75,7 +79,10 @@ class ProgressLog:
         self.title, self.write, self.width = plain(title), write, width
         self.history = history or ProgressHistory()
         self.began = self._refreshed_at = time.perf_counter()
-        self.next = self._first = _FIRST_SECONDS
+        self._first = _FIRST_SECONDS
+        if self.history.is_quiet:
+            self._first = max(_FIRST_SECONDS, _QUIET_SECONDS)
+        self.next = self._first
         # Returns the progress after some seconds, in texts from the longest to the shortest.
         self._describe: Callable[[float], Sequence[str]] = _texts_before_counts
         self._runs = 0

@@ -368,12 +368,12 @@ def _key_of(verdict: Broken | Holds) -> Hashable:
     return verdict.of.name, verdict.of.scenario.function, kind
 
 
-def with_caveats(rows: Iterable[Row]) -> str:
-    """Return "N with a note" for the passes among `rows` that have a caveat, or "" if none has."""
-    passes = Outcome.PASSED, Outcome.SAMPLED, Outcome.ALLOWED
-    passed = [row for row in rows if row.outcome in passes]
-    count = sum(bool(e.has_caveat or (e.sample and e.sample.fields["exceptions"])) for e in passed)
-    return f"{count} with a note" if count else ""
+def with_notes(rows: Iterable[Row], is_verbose: bool) -> str:
+    """Return "N with a note" for the passes among `rows` that have one, or "" if none has."""
+    count = sum(row.has_note for row in rows)
+    if not count:
+        return ""
+    return f"{count} with a note" if is_verbose else f"{count} with a note, which -v shows"
 
 
 def not_checked(errors: int) -> str:

@@ -16,10 +16,20 @@ from happysim.front.reporting.results import (
 from happysim.front.reporting.state_count import StateCount
 from happysim.front.reporting.state_growth import proved_bound_in, shown_proof
 from happysim.front.reporting.suite_errors import with_suite_advice
-from happysim.front.reporting.totals import Outcome
-from happysim.model.note import Note, NoteKind, answer_with, as_notes, hint, info
+from happysim.front.reporting.totals import Outcome, PassKind
+from happysim.model.note import (
+    EXCLUDED_HANDLERS,
+    LIKELY_BUG,
+    SET_ASIDE,
+    Note,
+    NoteKind,
+    answer_with,
+    as_notes,
+    hint,
+    info,
+)
 from happysim.spec.bounded_proof import BoundedProof
-from happysim.spec.budget import BudgetSample, budget_sample_of
+from happysim.spec.budget import budget_sample_of
 from happysim.spec.cached_pass import cached_pass_of
 from happysim.spec.missing_proof import MissingProof, Remedy
 from happysim.spec.partial_samples import has_got_no_time
@@ -51,7 +61,7 @@ class Row:
         missing_proof: For a sample, why there is no proof, and what to do.
         offer: For a sample, the hint with a bound that gives a proof, or "".
         is_cached: Whether it is the pass of an earlier pytest session.
-        short_reason: What stands for the first of `details` without -v, or "".
+        pass_kind: If its outcome is `PASSED`, what it has shown.
         violated: For a counterexample, the name under which a long check lists it, or "".
         search_without_time: If a long check had no time for it, the name to list, or "".
     """
@@ -67,7 +77,7 @@ class Row:
     sample: Sample | None = None
     proved_while: str = ""
     is_cached: bool = False
-    short_reason: str = ""
+    pass_kind: PassKind = PassKind.PROVED
     missing_proof: MissingProof | None = None
     offer: str = ""
     violated: str = ""
@@ -77,6 +87,15 @@ class Row:
     def has_caveat(self) -> bool:
         """True if one of its notes says that less was checked than the verdict suggests."""
         return any(note.is_caveat for note in (*self.own, *self.shared))
+
+    @property
+    def has_note(self) -> bool:
+        """True if it is a pass with a note that the totals count, because it left something out."""
+        if not self.outcome.is_pass:
+            return False
+        if self.sample and self.sample.fields["exceptions"]:
+            return True
+        return self.has_caveat or any(map(is_omission, (*self.own, *self.shared)))
 
     def dumps(self) -> str:
         """Return the row as JSON."""
@@ -91,6 +110,7 @@ class Row:
         """Return the row that `dumps` has written."""
         values = json.loads(text)
         values["outcome"] = Outcome(values["outcome"])
+        values["pass_kind"] = PassKind(values["pass_kind"])
         for name in ("counts", "details"):
             values[name] = tuple(values[name])
         for name in ("own", "shared"):
@@ -101,6 +121,13 @@ class Row:
             cause, remedy = values["missing_proof"]
             values["missing_proof"] = MissingProof(cause, Remedy(remedy))
         return cls(**values)
+
+
+def is_omission(note: Note) -> bool:
+    """Return whether `note` names an option, an exception or handlers that a check has left out."""
+    if note.kind in (NoteKind.IGNORED, NoteKind.VACUOUS):
+        return not note.is_doubt
+    return note.detail in (SET_ASIDE, LIKELY_BUG, EXCLUDED_HANDLERS) and not note.is_caveat
 
 
 def _as_json(note: Note) -> tuple[str | None, ...]:
@@ -117,6 +144,8 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     prop, verdict, outcome = result.prop, result.verdict, outcome_of(result, report)
     row = Row(home, prop.name, outcome, _headline(result, report), _counts(report))
     row = replace(row, sample=sample_of(home, prop, report))
+    if outcome is Outcome.PASSED:
+        row = replace(row, pass_kind=_pass_kind(verdict))
     row = _for_long_check(row, result, report)
     if result.status is ResultStatus.PASSED and cached_pass_of(verdict) is not None:
         row = replace(row, headline=f"{row.headline} (cached)", is_cached=True)
@@ -138,10 +167,9 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     if result.status is ResultStatus.UNDECIDED and (remedy := _how_to_pass(result, report)):
         details.append(remedy)
     if (budgeted := budget_sample_of(verdict)) and outcome is Outcome.SAMPLED:
+        assert isinstance(verdict, Unknown)
         row = replace(row, missing_proof=budgeted.missing_proof)
-        if (stop := stop_in(verdict.reason)) is not None:
-            row = replace(row, short_reason=_short_reason(report, budgeted))
-            details[0] = replace(stop, advice="").reason  # That gets a line of its own.
+        details[:1] = _sample_reason(verdict.reason, report)
     if result.status is not ResultStatus.PASSED and place:
         details.append(f"property: {place}")
     notes = [each for each in report.notes_on(prop) if each not in doubts]
@@ -186,17 +214,26 @@ def all_runs(report: Report) -> int:
     return report.runs + report.runs_beside_graph
 
 
-def _short_reason(report: Report, sample: BudgetSample) -> str:
-    """Say in one line what the `sample` of `report` has exercised."""
-    runs = all_runs(report)
-    parts = [count_of(runs, "run")] if runs else []
-    if sample.faults:
-        parts.append(f"faults injected: {', '.join(sample.faults)}")
-    else:
-        parts.append("no fault was injected")
-    if idle := [name for name, has_run in report.handlers.items() if not has_run]:
-        parts.append(f"never ran: {', '.join(idle)}")
-    return "; ".join(parts)
+def _pass_kind(verdict: Verdict) -> PassKind:
+    if not isinstance(verdict, Holds):
+        return PassKind.CAUGHT
+    if verdict.schedule is not None:
+        return PassKind.REACHED
+    return PassKind.BOUNDED if verdict.bounds else PassKind.PROVED
+
+
+def idle_handlers(report: Report) -> list[str]:
+    """Return the names of the handlers that never ran in the search of `report`."""
+    return [name for name, has_run in report.handlers.items() if not has_run]
+
+
+def _sample_reason(reason: str, report: Report) -> list[str]:
+    """Return the `reason` of a sample without its advice, and the handlers that never ran."""
+    stop = stop_in(reason)
+    lines = [reason if stop is None else replace(stop, advice="").reason]
+    if idle := idle_handlers(report):
+        lines.append(f"never ran: {', '.join(idle)}")
+    return lines
 
 
 def _how_to_pass(result: PropertyResult, report: Report) -> str:

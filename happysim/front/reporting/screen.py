@@ -38,8 +38,11 @@ class Screen:
     is_terminal: bool = False
 
     @classmethod
-    def of(cls, console: Console) -> Screen:
-        """Return the screen of a command. In a pipe, only `COLUMNS` limits the width."""
+    def of(cls, console: Console, is_quiet: bool = False) -> Screen:
+        """Return the screen of a command. In a pipe, only `COLUMNS` limits the width.
+
+        If it `is_quiet`, a pipe gets the progress only of a search that takes unusually long.
+        """
         from rich.console import Console  # noqa: PLC0415 - pytest does not need it
 
         columns = os.environ.get("COLUMNS", "")
@@ -49,7 +52,7 @@ class Screen:
         progress_width = console.width if is_seen else width
         return cls(
             partial(Console.out, console, highlight=False),
-            partial(Progress, console, width=progress_width, history=ProgressHistory()),
+            partial(Progress, console, width=progress_width, history=ProgressHistory(is_quiet)),
             console.width if console.is_terminal else width,
             not is_unicode(console.encoding),
             console.is_terminal and not console.no_color,

@@ -65,6 +65,7 @@ class _Suite:
     # Those of the members that have no line of their own.
     hints: list[Note] = field(default_factory=list)
     fault_limits: list[Note] = field(default_factory=list)
+    has_passed: bool = True
 
     def by_invariant(self, is_cut: bool) -> list[tuple[str, str, str]]:
         """Return the name, the results and the color of each invariant.
@@ -119,7 +120,8 @@ class SuiteSummary:
     """Summarizes the properties of suites, with a line for each invariant and each scenario.
 
     With `is_brief`, scenarios that were explored in the same way share a line. So they do in a
-    suite that failed, unless `is_verbose`; the invariants without a violation then share one too.
+    suite that passed or failed, unless `is_verbose`. In one that failed, the invariants without a
+    violation then share a line too.
     """
 
     def __init__(self, is_brief: bool, is_verbose: bool) -> None:
@@ -133,6 +135,7 @@ class SuiteSummary:
         suite = self.suites[f"{row.home}::{variable}"]
         outcome = _outcome(result, report)
         suite.outcomes[invariant][outcome] += 1
+        suite.has_passed &= row.outcome in (Outcome.PASSED, Outcome.SAMPLED)
         details = (note.detail for note in result.verdict.notes)
         has_runs = result.verdict.unknown or any(isinstance(e, SampledBeyondBound) for e in details)
         suite.samples.append(row.sample if has_runs else None)
@@ -156,7 +159,7 @@ class SuiteSummary:
             has_failed = bool(suite.raising) or any(e[_FAILED] for e in suite.outcomes.values())
             is_cut = has_failed and not self.is_verbose
             invariants = suite.by_invariant(is_cut)
-            is_brief = self.is_brief or is_cut
+            is_brief = self.is_brief or is_cut or (suite.has_passed and not self.is_verbose)
             each = [(name, explored.how, explored) for name, explored in suite.scenarios.items()]
             scenarios = [
                 (f"  {first}", ", ".join(filter(None, (second, str(explored)))), "")

@@ -7,17 +7,10 @@ from dataclasses import replace
 from itertools import groupby
 
 from happysim.content.plain_text import plain, unescaped
-from happysim.front.reporting.rows import Row
+from happysim.front.reporting.rows import Row, is_omission
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
-from happysim.model.note import (
-    EXCLUDED_HANDLERS,
-    LIKELY_BUG,
-    REPAIRS,
-    SET_ASIDE,
-    Note,
-    NoteKind,
-)
+from happysim.model.note import REPAIRS, Note, NoteKind
 
 COLUMNS = 80
 # The most lines that the assumptions of a verdict take without -v.
@@ -30,10 +23,11 @@ def verdict_lines(
 ) -> Iterator[str]:
     """Yield the printed lines of `rows`. Notes that adjacent rows share follow the last one.
 
-    `prefix` is the start of the front end's options.
+    Unless `is_verbose`, a pass has no notes. `prefix` is the start of the front end's options.
     """
-    rows = [_with_missing_proof(row, prefix) for row in rows]
-    if not is_verbose:
+    if is_verbose:
+        rows = [_with_missing_proof(row, prefix) for row in rows]
+    else:
         rows = [_shortened(row) for row in rows]
     for home, in_home in groupby(rows, lambda row: row.home):
         listed = [*in_home]
@@ -51,9 +45,25 @@ def verdict_lines(
 
 
 def _shortened(row: Row) -> Row:
-    if not row.short_reason:
+    """Return `row` without its notes if it is a pass, and with one line if that is a sample."""
+    if not row.outcome.is_pass:
         return row
-    return replace(row, details=(row.short_reason, *row.details[1:]))
+    details = row.details if row.outcome is Outcome.PASSED else _sample_details(row)
+    return replace(row, details=details, own=(), shared=())
+
+
+def _sample_details(row: Row) -> tuple[str, ...]:
+    """Say in one line what is proved of the sample `row`, and what stops a proof."""
+    if row.missing_proof is None and not row.proved_while:
+        return row.details
+    parts = [f"proved while {row.proved_while}"] if row.proved_while else []
+    if row.missing_proof is None:
+        parts += row.details[:1]
+    else:
+        parts.append(f"no proof, because {row.missing_proof.cause}")
+    if row.offer:
+        parts.append("-v has a bound for within=")
+    return ("; ".join(parts),)
 
 
 def _with_missing_proof(row: Row, prefix: str) -> Row:
@@ -72,37 +82,20 @@ def _without_repeated_details(rows: Sequence[Row]) -> Iterator[Row]:
         before = row.details
 
 
-def omission_lines(rows: Sequence[Row], screen: Screen) -> Iterator[str]:
-    """Yield one note for each option, exception or group of handlers that `rows` have left out."""
+def omission_lines(rows: Sequence[Row], screen: Screen, is_verbose: bool) -> Iterator[str]:
+    """Yield one note for each option, exception or group of handlers that `rows` have left out.
+
+    Unless `is_verbose`, a pass gets one only for an option that the user has given in vain.
+    """
     names: dict[Note, list[str]] = {}
     for row in rows:
-        for note in filter(_is_omission, dict.fromkeys((*row.own, *row.shared))):
-            names.setdefault(note, []).append(row.name)
+        is_quiet = row.outcome.is_pass and not is_verbose
+        for note in filter(is_omission, dict.fromkeys((*row.own, *row.shared))):
+            if not is_quiet or note.kind is NoteKind.IGNORED:
+                names.setdefault(note, []).append(row.name)
     for note, (first, *more) in names.items():
         others = f" and {len(more)} more" if more else ""
         yield from screen.wrapped(f"note: {note} (for {first}{others})")
-
-
-def _is_omission(note: Note) -> bool:
-    if note.kind in (NoteKind.IGNORED, NoteKind.VACUOUS):
-        return not note.is_doubt
-    return note.detail in (SET_ASIDE, LIKELY_BUG, EXCLUDED_HANDLERS) and not note.is_caveat
-
-
-def sample_lines(rows: Sequence[Row], screen: Screen, prefix: str = "--") -> Iterator[str]:
-    """Yield a note for each of the sampled `rows` that are not listed: why it has no proof.
-
-    Those of one file share a note if they can. `prefix` is the start of the front end's options.
-    """
-    names: dict[tuple[str, str], list[str]] = {}
-    for row in rows:
-        parts = [f"proved while {row.proved_while}"] if row.proved_while else []
-        if row.missing_proof is not None:
-            parts.append(row.missing_proof.line(prefix, row.offer))
-        if parts:
-            names.setdefault((row.home, "; ".join(parts)), []).append(row.name)
-    for (home, text), own in names.items():
-        yield from screen.wrapped(f"note: {home}: {', '.join(own)}: {text}")
 
 
 def _width(screen: Screen) -> int:
@@ -168,14 +161,14 @@ def note_lines(
     for note in notes:
         if note.is_caveat:
             yield from screen.wrapped(f"{_label(note)}{whose}: {note}", indent, "yellow")
-        elif note.kind is NoteKind.HINT and not _is_omission(note):
+        elif note.kind is NoteKind.HINT and not is_omission(note):
             yield from screen.wrapped(f"hint{whose}: {note}", indent)
 
 
 def _label(note: Note) -> str:
     if note.is_doubt:
         return "doubt"
-    labels = {NoteKind.ASSUMPTION: "assumes", NoteKind.ACCEPTED: "accepts"}
+    labels = {NoteKind.ASSUMPTION: "assumes", NoteKind.ACCEPTED: "accepts", NoteKind.HINT: "hint"}
     return labels.get(note.kind, "note")
 
 

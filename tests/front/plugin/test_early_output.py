@@ -101,7 +101,7 @@ def test_shrinking_gets_the_time_limit_of_the_search(
 
 def test_the_totals_count_a_property_that_ends_in_an_error(project: Project, run: Runner):
     project.count("properties/p.py", HOLDS + "bad = small.over(lambda: 1 / 0)\n")
-    run().stdout.fnmatch_lines(["happysim: 1 passed, 0 failed, 0 inconclusive; 1 not checked*"])
+    run().stdout.fnmatch_lines(["happysim: 1 proved, 0 failed, 0 inconclusive; 1 not checked*"])
 
 
 @pytest.mark.slow

@@ -220,9 +220,7 @@ def test_a_property_file_that_imports_through_a_helper_is_collected(project, run
 
 
 @pytest.mark.slow
-def test_the_properties_that_are_left_to_tests_are_counted_with_xdist_too(project, run):
+def test_the_properties_that_are_left_to_tests_are_listed_with_xdist_too(project, run):
     pytest.importorskip("xdist")
     project.count("test_p.py", f"{HEAD}{BROKEN}{USES['a test']}")
-    run("-n1").stdout.fnmatch_lines(
-        ["happysim: properties not collected because tests use them: 1;*"]
-    )
+    run("-n1", "-v").stdout.fnmatch_lines(["happysim: * not collected, because tests use it"])

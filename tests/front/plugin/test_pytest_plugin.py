@@ -172,7 +172,8 @@ def test_a_proof_names_a_fault_that_never_happened(project: Project, run: Runner
     )
     result = run("--happysim-strict")
     result.assert_outcomes(passed=1)
-    result.stdout.fnmatch_lines(["note: *drops*"])
+    result.stdout.fnmatch_lines(["happysim: 1 proved, *; 1 with a note, which -v shows"])
+    run("--happysim-strict", "-v").stdout.fnmatch_lines(["    note: *drops*"])
 
 
 @pytest.mark.slow
@@ -271,7 +272,7 @@ def test_a_search_that_takes_long_says_how_far_it_is(
     monkeypatch.setattr(turns, "explore", long)
     project.count("properties/p.py", HOLDS)
     said = ["p.py: counting(): 7 states, * transitions/s, depth 0, * s"]
-    run().stdout.fnmatch_lines(said)
+    run("-v").stdout.fnmatch_lines(said)
 
 
 @pytest.mark.slow
@@ -284,7 +285,7 @@ def test_verbose_says_what_each_verdict_rests_on(project: Project, run: Runner) 
         "  tiny   Broken (in 2 steps, shortest)",
         "    4 states, *",
         "    properties/p.py:17: it is 2",
-        "happysim: 1 passed, 1 failed, 0 inconclusive",
+        "happysim: 1 proved, 1 failed, 0 inconclusive",
     ]
     run("-v").stdout.fnmatch_lines(wanted, consecutive=True)
     assert "verdicts" not in run().stdout.str()

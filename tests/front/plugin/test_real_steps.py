@@ -68,6 +68,6 @@ def test_verify_gives_no_verdict(project, run, monkeypatch):
 def test_a_waiver_gives_the_verdict_and_says_so(project, monkeypatch, design, put_back, line):
     project.write("design.py", design.replace('("b"))', '("b"), allows=["unconfirmed-handlers"])'))
     put_back(monkeypatch)
-    said = project.run("check", "design.py", "--workers", "1")
+    said = project.run("check", "design.py", "--workers", "1", "-v")
     assert said.code == 0
     assert "unconfirmed-handlers" in said.flat

@@ -106,18 +106,24 @@ def test_a_pipe_gets_one_short_line_although_no_search_reports_counts(
     pytester: pytest.Pytester,
 ) -> None:
     pytester.makepyfile(test_slow=SLOW)
-    result = pytester.runpytest_subprocess("-q", "-p", "no:hypothesispytest")
+    result = pytester.runpytest_subprocess("-v", "-p", "no:hypothesispytest")
     result.assert_outcomes(passed=2)
     (line,) = (each for each in result.outlines if ": running, " in each)
     assert len(line) <= 80
 
 
 @pytest.mark.parametrize(
-    ("searches", "logged_at"),
-    [([20] * 10, [5, 65, 125, 185]), ([3] * 100, []), ([1000], [5, 65, 130, 260, 520, 820])],
+    ("searches", "is_quiet", "logged_at"),
+    [
+        ([20] * 10, False, [5, 65, 125, 185]),
+        ([3] * 100, False, []),
+        ([1000], False, [5, 65, 130, 260, 520, 820]),
+        ([60] * 10, True, []),
+        ([1000], True, [120, 240, 480, 780]),
+    ],
 )
 def test_a_log_gets_at_most_one_line_a_minute(
-    searches: list[int], logged_at: list[int], monkeypatch: pytest.MonkeyPatch
+    searches: list[int], is_quiet: bool, logged_at: list[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     clock = SimpleNamespace(now=0, perf_counter=lambda: clock.now)
     monkeypatch.setattr(progress, "time", clock)
@@ -125,7 +131,7 @@ def test_a_log_gets_at_most_one_line_a_minute(
     times: list[int] = []
     output: Any = SimpleNamespace(can_erase=False, is_busy=False, reports=0, width=200)
     output.write, output.open = lambda line: times.append(clock.now), lambda: None
-    display_of = SessionProgress(output)
+    display_of = SessionProgress(output, is_quiet)
     for seconds in searches:
         with display_of("title") as display:
             for _ in range(seconds):

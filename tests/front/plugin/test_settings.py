@@ -156,9 +156,11 @@ def test_a_value_of_the_wrong_type_is_named(
 @pytest.mark.slow
 def test_a_setting_without_effect_gets_a_note(project: Project, run: Runner) -> None:
     project.count("properties/p.py", PROPERTIES)
-    result = run("-o", "happysim_max_worlds=50", "-o", "happysim_steps=9", "--happysim-strict")
+    options = "-o", "happysim_max_worlds=50", "-o", "happysim_steps=9", "--happysim-strict"
+    result = run(*options)
     result.assert_outcomes(passed=2)
-    said = " ".join(result.stdout.str().split())
+    assert "2 with a note, which -v shows" in result.stdout.str()
+    said = " ".join(run(*options, "-v").stdout.str().split())
     why = "is ignored in favor of the test's own strategy and bounds"
-    assert f"max_worlds {why} (for over)" in said
-    assert f"steps {why} (for small and 1 more)" in said
+    assert f"max_worlds {why}" in said
+    assert f"steps {why}" in said

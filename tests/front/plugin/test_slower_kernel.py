@@ -39,7 +39,7 @@ def test_a_missing_kernel_is_named_after_a_long_search(
         monkeypatch.setattr(module, "_LONG", long)
     project.write("properties/lock.py", LOCK)
     assert project.run("check").err.count("slower reference kernel") == times
-    assert run().stdout.str().count("slower reference kernel") == times
+    assert run("-v").stdout.str().count("slower reference kernel") == times
 
 
 COUNTER = """

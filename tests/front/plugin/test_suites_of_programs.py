@@ -112,7 +112,7 @@ def test_a_failure_waits_for_few_runs_and_skips_the_rest(check, made):
     assert code == 1
     assert diagrams(output) == 1
     assert SKIPPED in unwrapped(output)
-    assert "0 passed, 2 failed" in output  # The same step violates `low` and `modest`.
+    assert ", 2 failed, 0 inconclusive" in output  # The same step violates `low` and `modest`.
 
 
 @pytest.mark.slow

@@ -150,7 +150,8 @@ def test_it():
     write(project, body)
     result = run("-v")
     result.assert_outcomes(passed=1)
-    result.stdout.fnmatch_lines(["*test_it*<lambda>*Holds*", "happysim: 5 passed, 0 failed*"])
+    totals = "happysim: 4 proved, 1 proved within a bound, 0 failed*"
+    result.stdout.fnmatch_lines(["*test_it*<lambda>*Holds*", totals])
 
 
 @pytest.mark.slow
@@ -158,7 +159,7 @@ def test_a_suite_draws_one_run_and_lists_its_other_failures(project: Project, ru
     write(project, "def test_it():\n    verify(below(4))\n    verify(suite(2))\n")
     result = run("-x", "-rN")
     assert result.stdout.str().count("act go  n: 0") == 1
-    result.stdout.fnmatch_lines(["E *mine.tiny[[]a]*", "happysim: 1 passed, 3 failed*"])
+    result.stdout.fnmatch_lines(["E *mine.tiny[[]a]*", "happysim: 1 proved, 3 failed*"])
     for path in Path(".happysim").glob("*/*.trace"):
         assert "as recorded" in project.run("replay", str(path)).flat
 
@@ -197,7 +198,7 @@ def test_a_saved_trace_is_a_test_also_under_xdist(
         patch.delenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD")
         patch.delenv("PYTEST_PLUGINS")
         result = run("-n1", "--happysim-save=traces")
-    result.stdout.fnmatch_lines(["happysim: 1 passed, 1 failed*"])
+    result.stdout.fnmatch_lines(["happysim: 1 proved, 1 failed*"])
     run("traces").assert_outcomes(failed=1)
     project.edit("test_it.py", ("LIMIT = 2", "LIMIT = 4"))
     run().assert_outcomes(passed=3)

@@ -8,7 +8,7 @@ import pytest
 
 from happysim import Node, World, action, always, check, explore, shrink
 from happysim.front.reporting import progress, search_listener
-from happysim.front.reporting.reporter import with_caveats
+from happysim.front.reporting.reporter import with_notes
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import unexplored, vacuous
@@ -187,4 +187,5 @@ def listed(world):
 def test_the_totals_count_the_passes_with_a_caveat():
     plain = Row("p.py", "p", Outcome.PASSED, "Holds")
     noted = replace(plain, own=(unexplored("no drops"),))
-    assert with_caveats([plain, noted]) == "1 with a note"
+    assert with_notes([plain, noted], is_verbose=True) == "1 with a note"
+    assert with_notes([plain, noted], is_verbose=False) == "1 with a note, which -v shows"

@@ -96,7 +96,8 @@ def test_progress_counts_the_random_runs_of_a_program(eager_progress: None) -> N
 
 def test_progress_names_a_liveness_property(project, eager_progress: None) -> None:
     project.write("dials.py", DIALS)
-    assert "turned in dials(): " in project.run("check", "dials.py::turned").err
+    assert "turned in dials(): " in project.run("check", "dials.py::turned", "-v").err
+    assert not project.run("check", "dials.py::turned").err
 
 
 def test_progress_counts_the_searches_that_are_done(
@@ -104,7 +105,7 @@ def test_progress_counts_the_searches_that_are_done(
 ) -> None:
     monkeypatch.setattr(SearchesAhead, "report", lambda ahead, *_: ahead.tick())
     project.write("dials.py", DIALS)
-    logged = project.run("check", "dials.py::suite").err
+    logged = project.run("check", "dials.py::suite", "-v").err
     assert "on a worker, 0 of 2 searches done, " in logged
     assert "on a worker, 1 of 2 searches done, " in logged
 

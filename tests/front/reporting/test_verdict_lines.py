@@ -5,9 +5,10 @@ import pytest
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
-from happysim.front.reporting.totals import Outcome, totals
+from happysim.front.reporting.totals import Outcome, PassKind, passes_text, totals
 from happysim.front.reporting.verdict_lines import verdict_lines
 from happysim.model.note import approximation, assumption, info, unexplored
+from happysim.spec.missing_proof import MissingProof, Remedy
 
 COUNTS = "1,234,567 states, depth 9, 12.0 s", "1,234,567 states, 12.0 s", "1,234,567 states"
 ASSUMED = tuple(assumption(f"the sentence {n}", f"assumption number {n}") for n in range(12))
@@ -20,6 +21,33 @@ def lines(*rows, width=80, is_verbose=False):
 
 def holds(name="fine", **fields):
     return Row("p.py", name, Outcome.PASSED, "Holds (exhaustive)", COUNTS, **fields)
+
+
+def unknown(name="open", **fields):
+    return Row("p.py", name, Outcome.INCONCLUSIVE, "Unknown", COUNTS, **fields)
+
+
+def test_a_proof_has_no_line_but_its_verdict():
+    row = holds(own=(unexplored("no leader"),), shared=ASSUMED)
+    assert lines(row) == lines(holds())
+
+
+def test_a_sample_has_one_line_with_what_is_proved_and_what_stops_a_proof():
+    row = Row(
+        "p.py",
+        "safe",
+        Outcome.SAMPLED,
+        "sampled, no violation",
+        details=("the budget ran out", "never ran: Server.vote"),
+        shared=ASSUMED,
+        proved_while="`term` is at most 2",
+        missing_proof=MissingProof("`term` keeps growing", Remedy.MORE_RUNS),
+    )
+    assert lines(row)[1:] == [
+        "    proved while `term` is at most 2; no proof, because `term` keeps growing"
+    ]
+    in_full = " ".join(lines(row, is_verbose=True))
+    assert all(text in in_full for text in (*row.details, *ASSUMED, "--for=10m"))
 
 
 @pytest.mark.parametrize("width", [40, 80, 120, None])
@@ -35,7 +63,7 @@ def test_a_verdict_fits_and_is_whole_beside_a_name_of_any_length(width, length):
 
 def test_many_assumptions_and_an_approximation_take_three_lines():
     notes = (*ASSUMED, approximation("keys expired exactly on time", "Redis expiry"), info("run 3"))
-    assert lines(holds(shared=notes))[1:] == [
+    assert lines(unknown(shared=notes))[1:] == [
         "    assumes: assumption number 0; assumption number 1; assumption number 2;",
         "      assumption number 3; assumption number 4; 7 more, which -v lists",
         "    note: keys expired exactly on time",
@@ -44,15 +72,16 @@ def test_many_assumptions_and_an_approximation_take_three_lines():
     assert [line.partition(": ")[2] for line in in_full[2:]] == [*notes]
 
 
-def test_caveats_are_never_folded_away():
+def test_the_caveats_of_an_open_verdict_are_never_folded_away():
     notes = tuple(unexplored(f"lack {n}") for n in range(9))
-    assert lines(holds(own=notes))[1:] == [f"    note: {note}" for note in notes]
+    assert lines(unknown(own=notes))[1:] == [f"    note: {note}" for note in notes]
 
 
 def test_the_notes_of_a_scenario_stand_once_and_those_of_a_property_below_it():
     shared = (unexplored("no drop"),)
-    rows = holds("a", own=(unexplored("no leader"),), shared=shared), holds("b", shared=shared)
-    assert [line.partition("  Holds")[0] for line in lines(*rows, holds("c"))] == [
+    first = unknown("a", own=(unexplored("no leader"),), shared=shared)
+    rows = first, unknown("b", shared=shared), unknown("c")
+    assert [line.partition("  Unknown")[0] for line in lines(*rows)] == [
         "  a",
         "    note: no leader",
         "  b",
@@ -63,12 +92,19 @@ def test_the_notes_of_a_scenario_stand_once_and_those_of_a_property_below_it():
 
 def test_a_row_keeps_the_kinds_of_its_notes_on_the_way_from_a_worker():
     row = holds(details=("why",), own=(unexplored("no leader"),), shared=ASSUMED)
-    assert lines(Row.loads(row.dumps())) == lines(row)
+    assert lines(Row.loads(row.dumps()), is_verbose=True) == lines(row, is_verbose=True)
 
 
 def test_an_allowed_unknown_is_inconclusive_and_a_sample_is_not_a_pass():
     assert totals([Outcome.ALLOWED, Outcome.SAMPLED, Outcome.SKIPPED], "", "more") == (
         "1 inconclusive (1 allowed), 1 skipped; 1 sampled, no violation; more"
+    )
+
+
+def test_the_totals_of_pytest_say_what_each_pass_has_shown():
+    kinds = [PassKind.CAUGHT, PassKind.PROVED, PassKind.BOUNDED, PassKind.PROVED]
+    assert totals([Outcome.PASSED] * 4, passes=passes_text(kinds)) == (
+        "2 proved, 1 proved within a bound, 1 caught, 0 failed, 0 inconclusive"
     )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import pytest
@@ -17,7 +17,7 @@ from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, assumption
 
 _REASON = f"{MARK}_reason"
-# Without -v, the reasons of at most this many tests are listed.
+# Without -v, the reasons of at most this many unsupported tests are listed.
 _LISTED_MAX = 5
 
 
@@ -112,28 +112,41 @@ def record(item: pytest.Item, result: Result, outcome: Outcome | None = None) ->
 
 
 def summary(reports: Iterable[Any], config: pytest.Config) -> Iterator[str]:
-    """Yield the summary lines for `every_order`, from pytest's `reports` of the test calls."""
+    """Yield the summary lines for `every_order`, from pytest's `reports` of the test calls.
+
+    Without -v they are only about tests that were not checked, because the totals count the others.
+    """
     said = {report.nodeid: dict(report.user_properties) for report in reports}
     counts = Counter(each.get(MARK) for each in said.values())
-    parts = [f"{counts[each.value]} {each.value}" for each in _ALWAYS_COUNTED]
-    parts += [f"{counts[e.value]} {words}" for e, words in _COUNTED.items() if counts[e.value]]
-    yield f"every order: {', '.join(parts)}"
-    if counts[Extent.NOT_CHECKED.value]:
+    is_verbose = reporter_of(config).is_verbose
+    if is_verbose or counts[Extent.UNSUPPORTED.value] or counts[Extent.NOT_CHECKED.value]:
+        parts = [f"{counts[each.value]} {each.value}" for each in _ALWAYS_COUNTED]
+        parts += [f"{counts[e.value]} {words}" for e, words in _COUNTED.items() if counts[e.value]]
+        yield f"every order: {', '.join(parts)}"
+    if is_verbose and counts[Extent.NOT_CHECKED.value]:
         yield f"tests that are not async are only checked with @pytest.mark.{MARK}"
-    if config.getoption("every_order"):
+    if is_verbose and config.getoption("every_order"):
         options = ", ".join(f"{k}={v!r}" for k, v in order_options.of_flag(config).items())
         yield f"tests without the mark assumed {options}; --every-order-option changes that"
-        if not any(counts[each.value] for each in _CHECKED):
-            is_strict = config.getoption("happysim_strict")
-            yield f"no test was checked{', and --happysim-strict is set' if is_strict else ''}"
-    reasons = {name: each for name, each in said.items() if _REASON in each}
-    if reporter_of(config).is_verbose:
-        return
+    if config.getoption("every_order") and not any(counts[each.value] for each in _CHECKED):
+        is_strict = config.getoption("happysim_strict")
+        yield f"no test was checked{', and --happysim-strict is set' if is_strict else ''}"
+    if not is_verbose:
+        yield from _why_unsupported(said)
+
+
+def _why_unsupported(said: Mapping[str, Mapping[str, str]]) -> Iterator[str]:
+    """Yield a line for each unsupported test. `said` has the user properties of each test."""
+    reasons = {
+        name: properties[_REASON]
+        for name, properties in said.items()
+        if properties.get(MARK) == Extent.UNSUPPORTED.value and _REASON in properties
+    }
     if len(reasons) > _LISTED_MAX:
-        yield "-v says why tests are sampled or unsupported"
-    else:
-        for name, each in sorted(reasons.items()):
-            yield f"{name}: {each[MARK]}: {each[_REASON].splitlines()[0]}"
+        yield "-v says why tests are unsupported"
+        return
+    for name, reason in sorted(reasons.items()):
+        yield f"{name}: {Extent.UNSUPPORTED.value}: {reason.splitlines()[0]}"
 
 
 class StrictSession:

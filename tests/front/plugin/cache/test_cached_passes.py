@@ -88,7 +88,7 @@ def test_only_the_changed_design_is_searched_again(project, session):
     assert "cached" not in session()
     project.write("test_b.py", COUNTER.replace("+= 1", "+= 2") + SMALL)
     said = session()
-    assert "3 passed, 0 failed, 0 inconclusive; 2 cached" in said
+    assert "3 proved, 0 failed, 0 inconclusive; 2 cached" in said
     assert re.search(r"searched test_b.py: counting\(\): \S*Counter\S* has changed", said)
     assert "searched test_a.py" not in said
     assert len(stored()) == 2
@@ -478,7 +478,7 @@ def test_pytest_compares_a_cached_pass_with_the_traces_of_today(project, session
     line = OUTSIDE.format(trace.as_posix())
     project.write("test_a.py", model.replace("$TERM", "-1"))
     assert line in session("--happysim-budget=0.2")
-    cached = session("--happysim-budget=0.2", "-q")
+    cached = session("--happysim-budget=0.2")
     assert " cached" in cached
     assert line in cached
     trace.unlink()

@@ -66,7 +66,7 @@ def test_tests_are_exhaustive_sampled_unsupported_or_fail(pytester) -> None:
     assert COUNTS in shown
     assert "assumed latency=(0, 0.0001), reorder_timers=False, max_worlds=30" in shown
     assert "test_skipped_server connects to a server that it does not start" in shown
-    assert "happysim: 1 passed, 2 failed, 0 inconclusive, 2 skipped; 2 sampled, no" in shown
+    assert "happysim: 1 proved, 2 failed, 0 inconclusive, 2 skipped; 2 sampled, no" in shown
 
 
 @pytest.mark.slow
@@ -117,9 +117,9 @@ def test_failed_by_threads():
 @pytest.mark.slow
 def test_under_the_mark_sampled_draws_pass_and_say_so(pytester) -> None:
     pytester.makepyfile(MARKED)
-    result = pytester.runpytest("-p", "no:cacheprovider")
+    result = pytester.runpytest("-p", "no:cacheprovider", "-v")
     result.assert_outcomes(passed=2, failed=1)
-    result.stdout.fnmatch_lines(["*0 exhaustive, 1 sampled*", "*::test_jitter: sampled: *"])
+    result.stdout.fnmatch_lines(["*0 exhaustive, 1 sampled*", "  test_jitter *sampled*"])
 
 
 CASES = """
