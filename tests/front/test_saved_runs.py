@@ -69,7 +69,7 @@ def test_the_command_names_the_field_and_the_trace_and_gives_no_hint(command):
     assert code == 0
     assert OUTSIDE.format("traces/old_bug.trace") in notes["safe"]
     assert text.count(OUTSIDE.format("traces/old_bug.trace")) == 1
-    assert "for a verdict of Holds" not in text
+    assert "has a bound" not in text
     assert "proved while" in notes["other"]
     assert "saved run" not in notes["other"]
 
@@ -78,6 +78,6 @@ def test_the_command_names_the_field_and_the_trace_and_gives_no_hint(command):
 def test_nothing_is_said_of_a_run_that_seems_to_be_inside(command):
     assert command(VOTERS.replace("$TERM", "0"))[0] == 1
     assert _saved()
-    _, _, text = command(FIXED)
+    _, _, text = command(FIXED, "-v")
     assert "for a verdict of Holds" in text
     assert "saved run" not in text

@@ -90,10 +90,13 @@ def test_the_command_folds_a_suite_by_invariant_and_scenario(project, capsys):
     assert re.sub(r"[\d,]+ steps", "N steps", " ".join(screen.split())).startswith(
         "grows Holds in 1 scenario; sampled, no violation in 1 "
         "is_small Holds in 1 scenario; sampled, no violation in 1 "
-        "1_dial exhaustive, 4 states sampled sampled, 5 runs, N steps "
+        "exhaustive 1 scenario, 4 states sampled 1 scenario, 5 runs, N steps "
         "dial_suites.py::wraps grows Broken in 2 scenarios "
     )
     assert "2 passed, 2 failed, 0 inconclusive; 2 sampled, no violation" in screen
+    main(["check", "dial_suites.py::good", "-v"])
+    verbose = " ".join(capsys.readouterr().out.split())
+    assert "1_dial exhaustive, 4 states sampled sampled, 5 runs" in verbose
 
 
 @pytest.mark.parametrize(

@@ -108,7 +108,7 @@ mine = Suite("c", [Case("proof", lambda: World.of(Counter("a")), checks, by, unk
 
 def test_a_proof_that_is_too_large_is_left_out(pytester: pytest.Pytester, capsys: Any) -> None:
     pytester.makepyfile(endless=ENDLESS)
-    assert main(["check", "endless.py"]) == 0
+    assert main(["check", "endless.py", "-v"]) == 0
     assert "the suite leaves out this proof" in capsys.readouterr().out
 
 

@@ -378,7 +378,7 @@ def test_pytest_and_the_command_say_what_was_left_out(
 ) -> None:
     pytester.makepyfile(test_mine=LACKS_TERM)
     said = "*the suite mine leaves out single_leader_per_term, which needs term=; followers_agree*"
-    pytester.runpytest().stdout.fnmatch_lines([said])
+    pytester.runpytest("-v").stdout.fnmatch_lines([said])
     assert main(["check", "test_mine.py"]) == 0
     assert "single_leader_per_term  left out; needs term=" in capsys.readouterr().out
 

@@ -247,7 +247,7 @@ def test_a_suite_gives_no_advice_to_change_its_scenarios_or_properties(
         "own = state(bounded(by=by)(make))\n",
     )
     for target, is_advised in ("own", True), ("mine", False):
-        said = project.run("check", f"advised.py::{target}", "--max-worlds", "500")
+        said = project.run("check", f"advised.py::{target}", "--max-worlds", "500", "-v")
         text = " ".join((said.out + said.err).split())
         assert (fact in text, advice in text) == (True, is_advised)
 

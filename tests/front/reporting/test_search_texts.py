@@ -57,7 +57,8 @@ def test_a_count_of_sets_says_so_and_has_no_depth(project) -> None:
     project.write("dials.py", DIALS)
     out = project.run("check", "dials.py::low", "--by", "state_sets", "-v").out
     assert re.search(r"\d+ sets? of states, \d+ transitions, [\d.]+ s", out)
-    assert re.search(r"sets +exhaustive, \d+ sets? of states", project.run("check", "dials.py").out)
+    out = project.run("check", "dials.py", "-v").out
+    assert re.search(r"sets +exhaustive, \d+ sets? of states", out)
 
 
 def test_a_sum_keeps_states_and_sets_apart() -> None:

@@ -84,7 +84,8 @@ def assert_withheld(output: str) -> None:
 @pytest.mark.usefixtures("lost_call")
 @pytest.mark.parametrize(("name", "code"), [("never_fails", 3), ("rarely_fails", 0)])
 def test_the_command_withholds_a_false_proof(name, code, capsys) -> None:
-    assert main(["check", f"lost_call.py::{name}", "--budget", "0.5", "--workers", "1"]) == code
+    options = "--budget", "0.5", "--workers", "1", "-v"
+    assert main(["check", f"lost_call.py::{name}", *options]) == code
     assert_withheld(capsys.readouterr().out)
 
 
@@ -92,7 +93,7 @@ def test_the_command_withholds_a_false_proof(name, code, capsys) -> None:
 @pytest.mark.usefixtures("lost_call")
 @pytest.mark.parametrize("name", ["never_fails", "rarely_fails"])
 def test_pytest_withholds_a_false_proof(name, pytester) -> None:
-    result = pytester.runpytest_inprocess(f"lost_call.py::{name}", "--happysim-budget=0.5")
+    result = pytester.runpytest_inprocess(f"lost_call.py::{name}", "--happysim-budget=0.5", "-v")
     assert_withheld(result.stdout.str())
 
 

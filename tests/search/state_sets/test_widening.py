@@ -264,9 +264,9 @@ def is_polite(world):
 
 
 @pytest.mark.slow
-def test_plain_output_says_why_a_sample_has_no_proof(tmp_path, monkeypatch, capsys):
+def test_verbose_output_says_why_a_sample_has_no_proof(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "talker.py").write_text(TALKER)
-    main(["check", "talker.py", "--budget", "0.5", "--workers", "1"])
+    main(["check", "talker.py", "--budget", "0.5", "--workers", "1", "-v"])
     output = " ".join(capsys.readouterr().out.split())
     assert output.count("; even the smallest bound takes longer;") == 1
