@@ -31,7 +31,7 @@ from happysim.sandbox.descriptors import (
     path_of,
     real_files,
 )
-from happysim.sandbox.intercept import LISTENERS, here, permit_change, sandboxed
+from happysim.sandbox.intercept import BEFORE_CHANGES, LISTENERS, here, permit_change, sandboxed
 from happysim.sandbox.patching import CALLS, PATCHES, Patch, Replacement
 from happysim.sandbox.sqlite_guard import (
     OLDER_CONNECTIONS,
@@ -59,6 +59,9 @@ class _OpenFiles:
         self._databases: set[str] = set()
         self._is_patched = self._is_kept = False
         self._undo: list[Callable[[], object]] = []
+        # The paths for which a scan has found no object. The next audit event of a change, such as
+        # opening any file for writing, clears it.
+        self._scanned_in_vain: set[str] = set()
 
     def refresh(self) -> None:
         """Find the files that have been opened since the last call, and guard them too."""
@@ -66,14 +69,24 @@ class _OpenFiles:
         is_same = now.items() <= self.descriptors.items() and all(map(_is_guardable, layers))
         self.descriptors = now
         # A file without an object may have been opened again, as an object.
-        if not is_same or self.without_objects() - self._sqlite_files():
+        if not is_same or self.without_objects() - self._sqlite_files() - self._scanned_in_vain:
             # The collector does not list the objects that `gc.freeze` has moved since.
             objects = layers + (gc.get_objects() if now else [])
             are_found = map(issubclass, map(type, objects), repeat(_LAYERS))
             found = {id(each): each for each in compress(objects, are_found)}.values()
             self._layers = [weakref.ref(each) for each in found if _is_guardable(each)]
+            self._note_scan()
         if self._is_patched:
             self._cover()
+
+    def _note_scan(self) -> None:
+        """Record the files that still have no object, so that they cause no further scan."""
+        self._scanned_in_vain.clear()
+        # Before the first patch there is no audit hook.
+        if self._is_patched and (paths := self.without_objects() - self._sqlite_files()):
+            self._scanned_in_vain |= paths
+            if self._scanned_in_vain.clear not in BEFORE_CHANGES:
+                BEFORE_CHANGES.append(self._scanned_in_vain.clear)
 
     def without_objects(self) -> set[str]:
         """Return the paths of the open files that hold data, and have no known, guarded object."""

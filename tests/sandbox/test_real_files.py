@@ -19,6 +19,7 @@ import pytest
 from happysim import HappysimError, program
 from happysim.programs.errors import ProgramError
 from happysim.sandbox.elf_imports import IS_SUPPORTED
+from happysim.sandbox.intercept import patched
 from happysim.sandbox.open_files import OPEN_FILES
 from properties.support.sizes import sized
 from tests.support.file_changes import WAYS, changed_ways, contents, module_of
@@ -353,6 +354,19 @@ def test_an_open_file_stays_known_after_the_heap_is_frozen(tmp_path):
         gc.freeze()
         with (tmp_path / "second.log").open("w"):
             assert verdict_on(program("p", lambda: len(table))).holds
+
+
+def test_a_descriptor_without_an_object_costs_one_scan_until_it_may_have_one(tmp_path, monkeypatch):
+    path = tmp_path / "bare.log"
+    descriptor = os.open(path, os.O_CREAT | os.O_WRONLY)
+    with monkeypatch.context() as patch, patched():
+        OPEN_FILES.refresh()
+        patch.setattr(gc, "get_objects", None)
+        OPEN_FILES.refresh()
+    assert str(path) in OPEN_FILES.without_objects()
+    with os.fdopen(descriptor, "w"):
+        OPEN_FILES.refresh()
+        assert str(path) not in OPEN_FILES.without_objects()
 
 
 def test_the_scan_for_open_files_keeps_no_object_alive(tmp_path):
