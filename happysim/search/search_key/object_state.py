@@ -364,6 +364,8 @@ _RULES: dict[type | str, Callable[[Any], Any]] = {
     Call: _without("_content"),
     "happysim.sandbox.intercept._Here": _stateless,
     "happysim.spec.convergence.divergence.Divergence": _without("_cached"),
+    "happysim.spec.linearizability.frontier.Frontiers": _without("_automaton"),
+    "happysim.spec.liveness.rank_abstraction._ByRank": _without("shapes", "cells", "returned"),
     "happysim.spec.liveness.recovery_search.RecoverySearch": _without("_results", "_timed"),
     "happysim.suites.implementations.founders.Founders": _without("_by_size"),
     Property: _property,

@@ -15,6 +15,7 @@ from happysim import always, bfs, check
 from happysim.search.search_key import CannotKey, SearchKey, installed, key_of
 from happysim.search.search_key.object_state import state_of
 from properties.support.sizes import sized
+from tests.styles.table import PROPERTIES
 from tests.support.keyed_designs import DESIGNS, key_of_design, loaded
 
 # These take long to import or to search.
@@ -49,6 +50,15 @@ def test_a_search_does_not_change_its_key(name):
         _ = check(properties[0], max_worlds=20, seconds=1)
         assert key_of(scenario, properties).change_since(key) == ""
         assert key_of(scenario.afresh(), properties).change_since(key) == ""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("row", PROPERTIES, ids=lambda row: row.names)
+def test_no_kind_of_property_has_its_memo_in_the_key(row):
+    prop = row.over("plain", row.correct)
+    key = key_of(prop.scenario, [prop])
+    _ = check(prop, max_worlds=200)
+    assert key_of(prop.scenario, [prop]).change_since(key) == ""
 
 
 def _keys_in_new_process(names, hash_seed, *flags):
