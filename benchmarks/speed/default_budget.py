@@ -3,9 +3,8 @@
     python -m benchmarks.speed.default_budget [NAME]...
 
 Each model of benchmarks/models/correct gets one budget, in a process of its own with one worker.
-The ratio is its CPU time to the nominal time, which is twice `--budget` for timed models and
-clusters. The exit code is 1 unless nine of ten ratios lie between 0.5 and 2. A model that is proved
-before its budget ends has no ratio.
+The ratio is its CPU time to `--budget`. The exit code is 1 unless nine of ten ratios lie between
+0.5 and 2. A model that is proved before its budget ends has no ratio.
 
 With `--held-out`, the models are 15 that no price is fitted to. The exit code is 1 if the highest
 ratio is more than twice their median, which does not depend on the speed of the machine.

@@ -110,9 +110,9 @@ def add_budget(add: Callable[..., object]) -> None:
         "--budget",
         type=_budget,
         metavar="S",
-        help="give each search without a strategy or limits of its own about S CPU seconds, after "
-        "which it passes as sampled; timed models and clusters of programs get twice as much, a "
-        "search that is about to end up to six times as much, and none lifts the budget "
+        help="give each search without a strategy or limits of its own S units of work, after "
+        "which it passes as sampled; a unit takes one to two CPU seconds, and none lifts the "
+        "budget "
         f"(default: {SECONDS:g}, or a fifth of that without the Rust kernel)",
     )
 
@@ -124,7 +124,7 @@ def _budget(text: str) -> float:
         return positive(text)
     except argparse.ArgumentTypeError:
         raise argparse.ArgumentTypeError(
-            f"{text!r} is not a budget; give CPU seconds above 0, such as 60, or none"
+            f"{text!r} is not a budget; give a number above 0, such as 60, or none"
         ) from None
 
 

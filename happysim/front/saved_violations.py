@@ -28,7 +28,6 @@ from happysim.runner.time_shares import TimeShares
 from happysim.runner.worker_searches import Search
 from happysim.sandbox.cap import Cap, CutShort
 from happysim.sandbox.watchdog import capped
-from happysim.search.jobs import budget_factor
 from happysim.search.search_key.code_files import file_of, is_users
 from happysim.spec import gate
 from happysim.spec.budget import cap_seconds_of
@@ -258,7 +257,7 @@ def _seconds_of(search: Search) -> float:
         return float(seconds)
     if search.budget is None:
         return inf
-    return cap_seconds_of(budget_factor(search.scenario) * search.budget)
+    return cap_seconds_of(search.budget)
 
 
 def _has_raised(verdicts: dict[Property, Verdict]) -> bool:

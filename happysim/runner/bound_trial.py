@@ -1,8 +1,8 @@
-"""Tries a small bound on what keeps growing, if a sample has no bound to offer yet.
+"""Tries a small bound on what keeps growing, for a `quiescent` property that is only sampled.
 
 The search over sets of states offers the bounds that it has finished. It cannot check a `quiescent`
-property, for example, which a breadth-first search may still prove within a bound. So the condition
-is compiled as if the user had pasted it, and is offered only if that check ends in `Holds`.
+property, which a breadth-first search may still prove within a bound. So the condition is
+compiled as if the user had pasted it, and is offered only if that check ends in `Holds`.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _PART = 1 / 8
 
 def with_tried_bound(report: Report, search: Search, budget: Budget) -> Report:
     """Return `report` with a proof within the bound of `budget`, if a short search gives one."""
-    bound = budget.bound_to_try or budget.growing.bound
+    bound = budget.growing.bound
     if bound is None or not _is_worth_trying(report, search, budget):
         return report
     properties = [prop for prop in search.properties if prop.must_break or not report[prop].broken]
@@ -55,6 +55,9 @@ def _is_worth_trying(report: Report, search: Search, budget: Budget) -> bool:
     if report.stopped != "budget" or report.has_hung or report.has_failure or search.is_of_suite:
         return False
     if budget.is_capped or budget.earlier_work or report.scenario.tables.declared.timing:
+        return False
+    # The search over sets of states has tried the small bounds for the sorts that it can check.
+    if not any(prop.sort is Sort.QUIESCENT for prop in report.undecided):
         return False
     # A bound may hide a livelock. Only the prover checks that its bound has room for a contest.
     if any(prop.sort.is_of_runs for prop in search.properties):

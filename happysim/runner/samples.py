@@ -10,7 +10,6 @@ from happysim.model.note import Note, NoteKind, info, kind_of
 from happysim.runner.sample_causes import missing_proof_of
 from happysim.spec.budget import (
     BUDGETS_FOR_EVIDENCE,
-    BUDGETS_TO_END,
     Awaited,
     Budget,
     BudgetSample,
@@ -139,14 +138,7 @@ def overrun_text(overrun: Overrun, has_within: bool) -> str:
         awaited = f"a run that reaches or breaks {names}"
     elif overrun.awaited is Awaited.PROOF:
         awaited = f"a proof of {names}, which {'within=' if has_within else 'strict mode'} asks for"
-    elif overrun.awaited is Awaited.END:
-        awaited = "a proof, as long as one seems within reach"
-        limit = _limit_text(BUDGETS_TO_END[Outlook.ENDING], overrun.seconds)
     else:
         awaited = "a run that gives each property something to check"
-        limit = _limit_text(BUDGETS_FOR_EVIDENCE, overrun.seconds)
+        limit = f"it gets at most {BUDGETS_FOR_EVIDENCE} budgets in all"
     return f"its budget is used up, and it waits for {awaited}; {limit}"
-
-
-def _limit_text(budgets: int, seconds: float) -> str:
-    return f"it gets at most {budgets} budgets in all, nominally {budgets * seconds:g} CPU seconds"

@@ -16,7 +16,6 @@ from dataclasses import dataclass
 
 from happysim.sandbox.cap import Cap
 from happysim.sandbox.watchdog import capped
-from happysim.search.jobs import budget_factor
 from happysim.spec.budget import SEARCH_CAPS_MIN, cap_seconds_of
 from happysim.spec.scenario import Scenario
 
@@ -88,7 +87,7 @@ class TimeShares:
             yield Cap()
             return
         searched = account.searched_so_far()
-        whole = cap_seconds_of(budget_factor(scenario) * account.budget)
+        whole = cap_seconds_of(account.budget)
         used = account.replayed + min(searched, _SEARCH_MAX * whole) + account.spent
         left = _TOTAL * whole - used
         if is_replay and account.search is not None:

@@ -119,13 +119,14 @@ def take_turn(
     if on_pause is not None:
         progress = WatchedProgress(progress, on_pause)
     log = (limits.log or RunLog()).copy()
-    earlier_seconds = log.seconds
+    began = time.perf_counter() - log.seconds
     try:
         with log.in_force():
             report = with_stack_room(_turn, search, limits, progress, on_overrun, on_pause)
     except Pause:
         return Paused(search.scenario, {}, 0, 0, 0, 0.0, complete=False, stopped="turn", log=log)
-    return replace(report, seconds=report.seconds + earlier_seconds) if earlier_seconds else report
+    # The time of a verdict includes the checks and runs that follow its search.
+    return replace(report, seconds=time.perf_counter() - began)
 
 
 def _turn(

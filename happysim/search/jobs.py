@@ -40,7 +40,7 @@ from happysim.search.vacuity.required import with_more_work, with_work_required
 from happysim.search.vacuity.witnesses import Witnesses, needs_own_search
 from happysim.search.validation import validate
 from happysim.spec import gate
-from happysim.spec.budget import SLOW_MODELS, Budget
+from happysim.spec.budget import Budget
 from happysim.spec.determinism.hidden_state import guard_each_step
 from happysim.spec.evidence import RunsSeen, counted_by, sometimes_of
 from happysim.spec.liveness.recovery_search import recoveries_in
@@ -162,7 +162,7 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
         try:
             counted = counted_by(seen := RunsSeen(), bounds)
             with (
-                _spending(bounds.budget, scenario, properties),
+                _spending(bounds.budget, properties),
                 searching(),
                 _keeping_crashes(scenario, counted) as watched,
             ):
@@ -260,30 +260,15 @@ def _with_sizes(report: Report, policy: Policy) -> Report:
 
 
 @contextmanager
-def _spending(
-    budget: Budget | None, scenario: Scenario, properties: Sequence[Property]
-) -> Iterator[None]:
+def _spending(budget: Budget | None, properties: Sequence[Property]) -> Iterator[None]:
     """Begin `budget` for the search in the block."""
     with ExitStack() as stack:
         if budget is not None:
             for prop in properties:
                 for recovery in recoveries_in(prop):
                     stack.enter_context(recovery.within(budget))
-            budget.begin(budget_factor(scenario), properties)
+            budget.begin(properties)
         yield
-
-
-def budget_factor(scenario: Scenario) -> int:
-    """Return how many times the given budget a search of `scenario` gets."""
-    return SLOW_MODELS if _is_slow_model(scenario) else 1
-
-
-def _is_slow_model(scenario: Scenario) -> bool:
-    """Return whether `scenario` is timed, or a cluster of programs."""
-    subject, tables = subject_of(scenario), scenario.tables
-    if subject is not Subject.PROGRAMS:
-        return subject is not Subject.NODES
-    return len(tables.names) > 1 or (tables.programs is not None and not tables.programs.is_alone)
 
 
 def _with_evidence(report: Report, seen: RunsSeen, budget: Budget | None) -> Report:

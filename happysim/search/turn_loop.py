@@ -28,7 +28,7 @@ from happysim.kernel.contract import Exploration
 from happysim.kernel.memory import default_budget_mib, used_mib
 from happysim.sandbox.watchdog import after_the_cap, interruptible, limit_reached
 from happysim.search.checked_search import Announcements, CheckedSearch, Progress
-from happysim.spec.budget import BUDGETS_TO_END, Decision, Outlook
+from happysim.spec.budget import Decision, Outlook
 from happysim.spec.exception_rule import note_work
 from happysim.spec.missing_proof import Growing
 from happysim.spec.property import Property
@@ -50,9 +50,6 @@ SMALL_PART = 1 / 64
 # The part of the default budget for a long greedy run. That takes two counters to about 4,000,
 # which is further than a breadth-first search gets with all of it.
 _LONG_RUN_PART = 1 / 32
-# A search gives up if it seems to need this many times the most work that it could get. The margin
-# allows for the work that has gone to runs, and for a rough estimate.
-_HOPELESS = 2
 
 # Searches, and yields whenever it can pause.
 Turns = Generator[None, None, None]
@@ -230,14 +227,7 @@ class TurnLoop(ABC):
                 budget.growing = self._growing
         is_ending = outlook is Outlook.ENDING
         budget.is_near_end = is_ending and any(each.is_past_peak for each in self.frontiers())
-        return Outlook.POSSIBLE if is_ending and not self._nears_end() else outlook
-
-    def _nears_end(self) -> bool:
-        """Return whether a search may end within the budgets that it could still get."""
-        budget = self.bounds.budget
-        growth_max = _HOPELESS * BUDGETS_TO_END[Outlook.ENDING] / budget.used
-        keeps_growing = bool(budget.keeps_growing)
-        return any(each.nears_end(growth_max, keeps_growing) for each in self.frontiers())
+        return outlook
 
     @cached_property
     def _growing(self) -> Growing:

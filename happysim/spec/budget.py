@@ -2,6 +2,7 @@
 
 An engine counts its work (`search/runs/work.py`), and calls `Budget.decide` between small turns.
 All rules for stopping and going on are in that method, so they are the same for every engine.
+A search goes on after its budget only if a sample would not pass.
 If a turn outlasts the cap on time, the watchdog ends it; see `Budget.hard_cap`.
 """
 
@@ -16,7 +17,6 @@ from typing import Any, NamedTuple
 from happysim.kernel import reference
 from happysim.kernel.switch import kernel
 from happysim.sandbox.cap import WALL_CLOCK_SHARE, Cap
-from happysim.spec.bounded_proof import BoundedProof
 from happysim.spec.missing_proof import Growing, MissingProof
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Verdict
@@ -26,12 +26,14 @@ from happysim.spec.witness import is_companion, is_required
 SECONDS, SECOND = 20.0, 1_000_000
 # The reference kernel takes about this many times as long for the same work.
 _REFERENCE_SLOWDOWN = 5
-# Timed models and clusters of programs get this many times as much, because their steps are slow.
-SLOW_MODELS = 2
 # The most budgets of a search that lacks required evidence.
 BUDGETS_FOR_EVIDENCE = 4
 # A budget is also used up after this many times its nominal CPU time, but not before the least.
-CAP_FACTOR, _CAP_SECONDS_MIN = 3, 30.0
+CAP_FACTOR = 3
+_CAP_SECONDS_MIN = 30.0
+# The same for a search after the first. Its factor is larger, so that slow steps seldom reach it.
+_FOLLOW_UP_CAP_FACTOR = 6
+_FOLLOW_UP_CAP_SECONDS_MIN = 5.0
 # A turn gets this part of a cap more to end by itself, before the watchdog interrupts it.
 _CAP_GRACE = 1 / 16
 # The part of a cap that a search gets, however long the saved runs before it have taken.
@@ -62,22 +64,15 @@ class Outlook(enum.Enum):
     """Whether the search of states will end with a proof, from the best outlook to the worst."""
 
     ENDING = "ending"
-    # There is only a weak sign that it will.
-    POSSIBLE = "possible"
     UNCLEAR = "unclear"
     # It has infinitely many states, or it cannot prove the properties.
     ENDLESS = "endless"
 
 
-# The most budgets of a search that is on course to end, by its outlook.
-BUDGETS_TO_END = {Outlook.ENDING: 6, Outlook.POSSIBLE: 2}
-
-
 class Decision(enum.Enum):
-    """What an engine does next. With `FINISH`, its runs stop and its search of states goes on."""
+    """What an engine does next."""
 
     GO_ON = "go on"
-    FINISH = "finish"
     STOP = "stop"
 
 
@@ -86,19 +81,14 @@ class Awaited(enum.Enum):
 
     RUN = "run"
     PROOF = "proof"
-    END = "end"
     EVIDENCE = "evidence"
 
 
 class Overrun(NamedTuple):
-    """A search goes on after its budget, for what is `awaited` of the properties with `names`.
-
-    One budget takes about so many CPU `seconds`.
-    """
+    """A search goes on after its budget, for what is `awaited` of the properties with `names`."""
 
     awaited: Awaited
     names: tuple[str, ...]
-    seconds: float = SECONDS
 
 
 class BudgetSample(NamedTuple):
@@ -141,7 +131,6 @@ class Budget:
         keeps_growing: Whether a field seems to grow forever, or None if no run has shown that. It
             may only have a high limit, so this alone stops no search.
         growing: The parts of the state that seem to grow forever.
-        bound_to_try: A bound that may give a proof, and is better than that of `growing`.
         is_near_end: Whether the frontier of the search has passed its peak.
         overrun: Why the search has last gone on.
         is_capped: Whether the cap on time has stopped the search, and not its work.
@@ -162,7 +151,6 @@ class Budget:
     outlook: Outlook = field(default=Outlook.UNCLEAR, init=False)
     keeps_growing: bool | None = field(default=None, init=False)
     growing: Growing = field(default=Growing(), init=False)
-    bound_to_try: BoundedProof | None = field(default=None, init=False)
     is_near_end: bool = field(default=False, init=False)
     overrun: Overrun | None = field(default=None, init=False)
     is_capped: bool = field(default=False, init=False)
@@ -179,10 +167,10 @@ class Budget:
         """Pickle as None, because a worker only makes runs, and the search counts their work."""
         return type(None), ()
 
-    def begin(self, factor: int = 1, properties: Iterable[Property] = ()) -> None:
-        """Start to count the work of a search of `properties` with `factor` times the budget."""
-        self.limit = max(1, round(factor * self.seconds * SECOND) - self.earlier_work)
-        self.cap_seconds = cap_seconds_of(factor * self.seconds)
+    def begin(self, properties: Iterable[Property] = ()) -> None:
+        """Start to count the work of a search of `properties`."""
+        self.limit = max(1, round(self.seconds * SECOND) - self.earlier_work)
+        self.cap_seconds = cap_seconds_of(self.seconds)
         replayed = min(self.replay_seconds, (1 - SEARCH_CAPS_MIN) * self.cap_seconds)
         self._replay_caps = replayed / self.cap_seconds
         self.hard_cap.restart(replayed)
@@ -266,8 +254,6 @@ class Budget:
             self.outlook, self._next_outlook = outlook(), math.floor(used) + 1
         if self.wants_proof and self.outlook is not Outlook.ENDLESS:
             return self._go_on(Awaited.PROOF, properties, math.inf)
-        if used < BUDGETS_TO_END.get(self.outlook, 1):
-            return self._go_on(Awaited.END, properties, BUDGETS_TO_END[self.outlook])
         untested = [each for each in properties if is_required(each)]
         if untested and not self.wants_proof and used < BUDGETS_FOR_EVIDENCE:
             return self._go_on(Awaited.EVIDENCE, untested, BUDGETS_FOR_EVIDENCE)
@@ -284,11 +270,11 @@ class Budget:
             if self.on_pause is not None:
                 self.on_pause()
 
-    def report_overrun(self, awaited: Awaited, properties: Iterable[Property]) -> None:
+    def _report_overrun(self, awaited: Awaited, properties: Iterable[Property]) -> None:
         """Call `on_overrun`, unless the search has last gone on for the same reason."""
         if self.overrun is None or self.overrun.awaited is not awaited:
             names = (*sorted({each.name for each in properties}),)
-            self.overrun = Overrun(awaited, names, self.limit / SECOND * _slowdown())
+            self.overrun = Overrun(awaited, names)
             if self.on_overrun is not None:
                 self.on_overrun(self.overrun)
 
@@ -298,8 +284,8 @@ class Budget:
             self.has_yielded = True
             return Decision.STOP
         self._allow(budgets)
-        self.report_overrun(awaited, properties)
-        return Decision.FINISH if awaited is Awaited.END else Decision.GO_ON
+        self._report_overrun(awaited, properties)
+        return Decision.GO_ON
 
 
 @dataclass(eq=False)
@@ -325,6 +311,12 @@ class FinalBudget(Budget):
 
     def _after_budget(self, properties: list[Property], outlook: Callable[[], Outlook]) -> Decision:
         return Decision.STOP
+
+
+def follow_up_budget(seconds: float, on_pause: Callable[[], None] | None = None) -> FinalBudget:
+    """Return a budget of `seconds` for a search after the first, with a cap in proportion."""
+    cpu_seconds = max(_FOLLOW_UP_CAP_SECONDS_MIN, _FOLLOW_UP_CAP_FACTOR * seconds)
+    return FinalBudget(seconds, on_pause=on_pause, cpu_seconds=cpu_seconds)
 
 
 def _needs_run(prop: Property) -> bool:

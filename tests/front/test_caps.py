@@ -319,7 +319,7 @@ def test_without_a_budget_no_phase_has_a_cap():
 @pytest.mark.parametrize("wants_proof", [False, True])
 def test_the_watchdog_spares_a_search_that_has_no_limit(clock, wants_proof):
     budget = budgets.Budget(BUDGET, wants_proof)
-    budget.begin(1, [small])
+    budget.begin([small])
     clock.now += 2 * budget.cap_seconds
     assert (budget.hard_cap.left > 0) is wants_proof
 

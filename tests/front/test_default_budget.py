@@ -115,9 +115,7 @@ def test_a_correct_endless_model_passes_as_sampled(checked, style):
     assert "sampled, no violation" in text
     assert "the budget ran out" in text
     budget = result["details"]["budget"]
-    size = 200_000 if "timed" in style or "cluster" in style else 100_000
-    # So small a frontier of zones seems to be on course to end.
-    assert size <= budget["work"] < (6.5 if style == "timed" else 2) * size
+    assert 100_000 <= budget["work"] < 200_000
     assert ("crashes" in budget["faults"]) is (style != "one node")
     assert not budget["may_be_finite"]
     assert "seems finite" not in text
@@ -227,14 +225,15 @@ def test_a_suite_says_that_it_ignores_the_budget(project):
     assert said.flat.count("the option budget is ignored") == 1
 
 
-def test_a_search_that_is_on_course_to_end_keeps_its_proof(checked):
+def test_a_search_that_is_on_course_to_end_stops_at_its_budget(checked):
     # Only the breadth-first search can prove a property that reads the fault budgets.
     condition = "lambda world: counted(world) and not any(world.faults_left.values())"
     model = f"prop = always(counters, count=7, most=6, network=ordered())({condition})"
-    _, (result,) = checked(model, "--budget", "0.3")
+    text, (result,) = checked(model, "--budget", "0.3")
+    assert result["details"]["budget"]["work"] < 330_000
+    assert "--budget=none lets it finish" in text
+    _, (result,) = checked(model, "--budget", "none")
     assert (result["verdict"]["kind"], result["counts"]["states"]) == ("holds", 7**7)
-    # Its transitions and states alone are more work than that budget.
-    assert 0.04 * result["counts"]["transitions"] + 0.2 * 7**7 > 300_000
 
 
 # Far more than a budget of 0.001 seconds allows.
@@ -260,8 +259,7 @@ def test_a_limit_or_a_strategy_replaces_the_budget(checked, declared, options):
 
 
 @pytest.mark.slow
-def test_the_advice_to_lift_the_budget_is_given_only_near_the_end(checked, monkeypatch):
-    monkeypatch.setitem(budgets.BUDGETS_TO_END, budgets.Outlook.ENDING, 1)
+def test_the_advice_to_lift_the_budget_is_given_only_near_the_end(checked):
     # Only the breadth-first search can prove a property that reads the messages.
     model = "prop = always(counters, count=7, most=6)(lambda world: not world.in_flight)"
     assert "--budget=none lets it finish" in checked(model, "--budget", "0.3", "-v")[0]
@@ -281,7 +279,7 @@ def test_the_budget_can_be_lifted(checked):
 def test_a_bad_budget_is_rejected(project, value):
     project.write("p.py", MODELS)
     said = project.run("check", "p.py", f"--budget={value}")
-    assert (said.code, "give CPU seconds above 0" in said.err) == (2, True)
+    assert (said.code, "give a number above 0" in said.err) == (2, True)
 
 
 WANTS_PROOF = [

@@ -160,7 +160,6 @@ def test_replays_and_the_search_share_one_and_a_half_caps(front, monkeypatch, re
 
     monkeypatch.setattr(BugSearch, "result", slow_replay)
     monkeypatch.setattr(Budget, "decide", slow_search)
-    monkeypatch.setattr("happysim.spec.budget.BUDGETS_TO_END", {})
     endless = _model(None, code="None").replace("< 3", "< 40").replace("<= 3", "<= 40")
     passed, _ = front(endless)
     assert passed == 2

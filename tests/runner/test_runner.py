@@ -192,7 +192,9 @@ def test_a_known_violation_is_announced_and_not_searched_for(monkeypatch):
     assert rig.observer.on_turn.call_args_list == turns
 
 
-@pytest.mark.parametrize(("awaited", "is_waiting"), [(Awaited.PROOF, True), (Awaited.END, False)])
+@pytest.mark.parametrize(
+    ("awaited", "is_waiting"), [(Awaited.PROOF, True), (Awaited.EVIDENCE, False)]
+)
 def test_the_user_is_told_once_of_a_search_that_goes_on(monkeypatch, awaited, is_waiting):
     rig = Rig(monkeypatch, "a")
     rig.run()

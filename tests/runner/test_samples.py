@@ -119,7 +119,6 @@ def test_a_search_that_may_never_end_says_what_it_waits_for(awaited, has_within,
     assert overrun_text(Overrun(awaited, ("a", "b")), has_within) == expected
 
 
-@pytest.mark.parametrize(("awaited", "budgets"), [(Awaited.END, 6), (Awaited.EVIDENCE, 4)])
-def test_any_other_search_that_goes_on_says_for_how_long(awaited, budgets):
-    text = overrun_text(Overrun(awaited, ("a",), 10), has_within=False)
-    assert text.endswith(f"at most {budgets} budgets in all, nominally {10 * budgets} CPU seconds")
+def test_a_search_that_goes_on_for_evidence_says_for_how_long():
+    text = overrun_text(Overrun(Awaited.EVIDENCE, ("a",)), has_within=False)
+    assert text.endswith("at most 4 budgets in all")

@@ -261,3 +261,10 @@ def test_a_budget_ends_only_the_turn_if_the_search_has_yielded(has_yielded, ende
     search = replace(search_of(invariant()), budget=3)
     with mock.patch.object(turns, "explore", explore):
         assert take_turn(search, TurnLimits(must_yield=True)).stopped == stopped
+
+
+def test_the_time_of_a_turn_includes_what_follows_its_search(monkeypatch):
+    clock = mock.Mock(perf_counter=mock.Mock(side_effect=[100.0, 107.0]))
+    monkeypatch.setattr(turns, "time", clock)
+    monkeypatch.setattr(turns, "_turn", lambda *_: replace(report(None), seconds=5.0))
+    assert take_turn(search_of(invariant("a")), TurnLimits()).seconds == 7

@@ -40,16 +40,11 @@ def budgets_until_stop(budget, outlook, properties=(invariant,), most=50):
 
 
 @pytest.mark.parametrize(
-    ("outlook", "for_sample", "for_proof"),
-    [
-        (Outlook.ENDLESS, 1, 1),
-        (Outlook.UNCLEAR, 1, None),
-        (Outlook.POSSIBLE, 2, None),
-        (Outlook.ENDING, 6, None),
-    ],
+    ("outlook", "for_proof"),
+    [(Outlook.ENDLESS, 1), (Outlook.UNCLEAR, None), (Outlook.ENDING, None)],
 )
-def test_the_outlook_decides_how_many_budgets_a_search_gets(outlook, for_sample, for_proof):
-    assert budgets_until_stop(Budget(), outlook) == for_sample
+def test_a_search_goes_on_for_a_proof_only_if_the_user_wants_one(outlook, for_proof):
+    assert budgets_until_stop(Budget(), outlook) == 1
     assert budgets_until_stop(Budget(wants_proof=True), outlook) == for_proof
 
 
@@ -62,24 +57,14 @@ def test_a_property_that_needs_a_run_keeps_even_an_endless_search_going(sought):
     assert budget.decide(budget.work, lambda: [invariant], lambda: Outlook.ENDLESS) is Decision.STOP
 
 
-def test_only_the_search_of_states_goes_on_if_it_is_on_course_to_end():
-    arguments = 20 * SECOND, lambda: [invariant], lambda: Outlook.ENDING
-    assert Budget().decide(*arguments) is Decision.FINISH
-    assert Budget(wants_proof=True).decide(*arguments) is Decision.GO_ON
-
-
 def test_a_search_yields_only_if_it_would_go_on():
     told = []
-    ending, endless = (Budget(must_yield=True, on_overrun=told.append) for _ in range(2))
+    ending, endless = (
+        Budget(wants_proof=True, must_yield=True, on_overrun=told.append) for _ in range(2)
+    )
     assert budgets_until_stop(ending, Outlook.ENDING) == 1
     assert budgets_until_stop(endless, Outlook.ENDLESS) == 1
     assert (ending.has_yielded, endless.has_yielded, told) == (True, False, [])
-
-
-def test_slow_models_get_twice_the_work():
-    budget = Budget(3)
-    budget.begin(budgets.SLOW_MODELS)
-    assert budget.limit == 6 * SECOND
 
 
 @pytest.mark.parametrize(
@@ -126,18 +111,18 @@ def test_a_sample_gets_more_budgets_for_required_evidence(is_required, wants_pro
 
 
 def test_the_outlook_is_asked_once_for_each_budget_and_a_stop_is_final():
-    budget, asked = Budget(), []
+    budget, asked = Budget(wants_proof=True), []
 
     def outlook():
         asked.append(budget.used)
-        return Outlook.ENDING if len(asked) < 4 else Outlook.UNCLEAR
+        return Outlook.ENDING if len(asked) < 4 else Outlook.ENDLESS
 
     decisions = [
         budget.decide(int(used * budget.limit), lambda: [invariant], outlook)
         for used in (0.5, 1, 1.5, 2.5, 2.75, 3, 4, 0)
     ]
     assert asked == [1, 2.5, 3, 4]
-    assert decisions == [Decision.GO_ON, *[Decision.FINISH] * 5, Decision.STOP, Decision.STOP]
+    assert decisions == [*[Decision.GO_ON] * 6, Decision.STOP, Decision.STOP]
     budget.begin()
     assert (budget.used, budget.outlook) == (0, Outlook.UNCLEAR)
     assert budget.decide(1, list, outlook) is Decision.GO_ON

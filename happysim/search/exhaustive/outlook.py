@@ -32,8 +32,6 @@ _PEAK_POWER, _PEAK_FALL, _WAITING_MIN = 0.4, 0.1, 16
 _PLATEAU_GROWTH = 2
 # Levels shrink, and do not just waver, if their mean size falls below this part of what it was.
 _PLATEAU_SIZE = 0.95
-# An end that is more than this many spans away is not in sight.
-_SPANS_MAX = 16
 # The growth between two recorded points.
 _RESOLUTION = 1.05
 
@@ -74,37 +72,7 @@ class Frontier:
         ratio, ratio_before = now.waiting / now.expanded, before.waiting / before.expanded
         if ratio < min(_RATIO_MAX, _FALL * ratio_before):
             return Outlook.ENDING
-        return Outlook.POSSIBLE if ratio < 1 else Outlook.UNCLEAR
-
-    @property
-    def growth_to_end(self) -> float:
-        """The factor by which the expanded states will still grow, as a low estimate.
-
-        If the sizes of the levels form a bell curve, the square of the waiting states for each
-        expanded one falls about linearly with the logarithm of the expanded ones. It is 0 at the
-        end.
-        """
-        if not self._points:
-            return math.inf
-        now = self._points[-1]
-        before = self._span_before(now)
-        square = (now.waiting / now.expanded) ** 2
-        fall = (before.waiting / before.expanded) ** 2 - square
-        if fall * _SPANS_MAX <= square:
-            return math.inf
-        return float((now.expanded / before.expanded) ** (square / fall))
-
-    def nears_end(self, growth_max: float, keeps_growing: bool) -> bool:
-        """Return whether the search may end before its states have grown by `growth_max`.
-
-        If a field `keeps_growing`, the waiting states fall behind although there is no end. So the
-        frontier must then also slow down.
-        """
-        if self.is_past_peak:
-            return True
-        if keeps_growing and not self.is_slowing:
-            return False
-        return self.growth_to_end <= growth_max
+        return Outlook.UNCLEAR
 
     @property
     def is_slowing(self) -> bool:

@@ -5,7 +5,7 @@ with the same counts and findings. Each sampler then gets the work that is due a
 so does the search over sets of local states.
 
 Under the default budget, a search that is known to be endless stops early. The others then get
-their turns as if it had gone on. Its own work is left to the prover, or else saved.
+their turns as if it had gone on. The budget counts only the work that is done.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from happysim.search.runs.work import PROGRAM_STEP
 from happysim.search.strategies.bfs import report_of
 from happysim.search.strategies.guided import Guided
 from happysim.search.turn_loop import SMALL_PART, TurnLoop, Turns, turn_of, work_of
-from happysim.spec.budget import BUDGETS_TO_END, Awaited, Decision, Outlook
+from happysim.spec.budget import Outlook
 from happysim.spec.liveness.recovery_search import RecoverySearch, recoveries_in
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -50,8 +50,8 @@ _GROWTH_PER_DECISION = 1 / 32
 # The part of the default budget that a deep search gets although it is endless. It finds bugs at
 # high counts, which runs miss. Its states then take about 120 MiB.
 _DEEP_PART = 1 / 8
-# The least that the default budget counts for a unit of `Spent.work`. So the runs lose no work if
-# a search that has stopped is charged this much for the turns that it leaves out.
+# The least that the default budget counts for a unit of `Spent.work`. A search that has stopped
+# leaves this much to the prover for each unit that it would have done.
 _SPARE_PRICE = 1 / 4
 # The bytes of a state, and of a cached handler call with its local state and its messages.
 _STATE_BYTES = 32
@@ -59,9 +59,6 @@ _CALL_BYTES = 1024
 # A search that may need no more bytes than this is not stopped for a field that seems endless. With
 # the runs and the caches of properties, the whole process then takes several times as much.
 _LITTLE_MEMORY = 128 << 20
-# A line reports the overrun once the total work is this many budgets. The prover's work is part of
-# that total, although the budget may not count it.
-_NOTICEABLE_OVERRUN = 1.25
 # A state costs this many others if `recovers` searches from it. So the search for dead states gets
 # its first turn after only `_FEW` of them.
 _RECOVERY_STATE, _FEW = 4, 64
@@ -165,7 +162,7 @@ class Interleaving(TurnLoop):
             yield from self.proof_turn(self.proofs.take_last_turn(self.with_runs()))
 
     def is_endless(self) -> bool:
-        """Return whether the search cannot end within the most work that it could get."""
+        """Return whether the search cannot end within the budget."""
         search = self.search
         frontier = self.passes.frontier
         if frontier.is_past_peak or search.checkpointed:
@@ -185,7 +182,7 @@ class Interleaving(TurnLoop):
         # Further levels do not get smaller.
         levels = self.growth.longest - self.explored.depth
         work = levels * self.search_work * self.explored.waiting / self.explored.worlds
-        return bool(work > BUDGETS_TO_END[Outlook.ENDING] * self.bounds.budget.limit)
+        return bool(work > self.bounds.budget.limit)
 
     def grows_forever(self) -> bool:
         """Return whether a field has no limit in sight, and the search has had its share."""
@@ -253,7 +250,7 @@ class Interleaving(TurnLoop):
         return self.proofs.take_turn(self.spent, self.other_work, self.spare_work, self.with_runs())
 
     def proof_turn(self, parts: Iterator[None]) -> Turns:
-        yield from turn_of(parts, self.wants_proof)
+        yield from turn_of(parts, self.wants_runs)
         if self.proofs.proved:
             self.is_decided = not self.undecided()
 
@@ -269,9 +266,6 @@ class Interleaving(TurnLoop):
                 self.take_findings()
 
     def wants_runs(self) -> bool:
-        return self.decision is Decision.GO_ON and self.wants_proof()
-
-    def wants_proof(self) -> bool:
         # The others wait while a young search looks for a shorter schedule than theirs.
         if self.shares.is_young(self.spent) and self.only_sampled():
             return False
@@ -310,24 +304,12 @@ class Interleaving(TurnLoop):
 
     @property
     def budget_work(self) -> int:
-        work = self.other_work
-        if self.bounds.budget is None:
-            return work + self.proofs.budget_work
-        return work + self.proofs.counted_work(work, self.bounds.budget.limit, self.spare_work)
+        return self.search_work + work_of(self.participants)
 
     @property
     def other_work(self) -> int:
-        """What the default budget counts for the search and the runs, but not for the prover."""
+        """The work that paces the prover: that of the runs and the search, done or left spare."""
         return self.search_work + self.spare_work + work_of(self.samplers)
-
-    def ask_budget(self) -> Decision:
-        decision = super().ask_budget()
-        budget = self.bounds.budget
-        if budget is not None and budget.used < 1 and not budget.wants_proof:
-            work = self.other_work - self.spare_work + self.proofs.budget_work
-            if work >= _NOTICEABLE_OVERRUN * budget.limit:
-                budget.report_overrun(Awaited.END, self.undecided())
-        return decision
 
     def frontiers(self) -> list[Frontier]:
         return [self.passes.frontier]

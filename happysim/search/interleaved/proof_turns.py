@@ -48,8 +48,7 @@ _WAIT_MIN, _WAIT_PART = SECOND // 5, 1 / 8
 _STATES_MIN, _WORK_PER_STATE, _LAST_WORK_MAX = 10_000, 10, 2 * SECOND
 # After so many budgets, a scenario whose fields still grow counts as endless.
 _BUDGETS_TO_STOP_GROWING = 6
-# Its share on ordered links, where a false alarm may end it at any time. This comes on top of the
-# budget, so that the other searches lose no work.
+# Its share on ordered links is small, because a false alarm may end it at any time.
 _SHARE_IF_ORDERED = 0.1
 # A bound whose limits were all raised so often is wide enough, unless a wider one is cheap.
 _RAISES_ENOUGH = 8
@@ -82,8 +81,6 @@ class ProofTurns:
         self._work_at_proof: int | None = None
         # Whether its share is saved, because no wider bound is worth it. None until decided.
         self._has_stopped: bool | None = None
-        # See `counted_work`. It is None until that has been decided.
-        self._is_counted: bool | None = None
         scenario = search.scenario
         is_sample_of_suite = is_of_suite(scenario) and scenario.bounds.unknown_passes
         # A checkpoint replays the tables' steps in order, so the prover must not add any.
@@ -227,25 +224,6 @@ class ProofTurns:
         if bounds.has_size_bound:
             return share
         return max(for_bounds, min(share, other_work / _WORK_PER_SHARE))
-
-    def counted_work(self, other_work: int, limit: int, spare: int = 0) -> int:
-        """Return how much of its work counts for a budget of `limit`, beside the `other_work`.
-
-        If they have used it up and the breadth-first search may end, none does. That search then
-        gets all the work that it would have had alone, so it loses no proof. The `spare` work
-        is a part of theirs.
-        """
-        prover = self._prover
-        if prover is None or self._is_ordered:
-            return 0
-        if self._has_stopped:
-            return int(self._due)
-        work = min(prover.work, int(self._due))  # What it does early must not cost them a turn.
-        if spare:
-            return work
-        if self._is_counted is None and other_work + work >= limit:
-            self._is_counted = prover.has_resend or (prover.has_cut and self._seems_endless)
-        return 0 if self._is_counted is False else work
 
     def _give_up_witnesses(self, prover: Prover, work: int) -> None:
         """Stop looking for evidence against vacuity, if a proof has long waited only for that.

@@ -68,7 +68,7 @@ class _BudgetPart:
         """See `Budget`."""
         self.work = work
         self.undecided = undecided
-        return Decision.GO_ON if self._ask_budget() is Decision.GO_ON else Decision.STOP
+        return self._ask_budget()
 
 
 class AdversarialRuns:

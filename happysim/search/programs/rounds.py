@@ -74,9 +74,6 @@ _EARLY_WORLDS, _EARLY_TIMED_SHARE, _EARLY_TIMED_STEPS = 2048, 1 / 2, 1200
 _PAUSE_GROWTH = 1 + 1 / 16
 # The runs take their turn in a pause if their steps can grow this much, because workers must start.
 _TIMED_GROWTH = 1.25
-# The frontier of programs says little until it is past its peak. Before that, the search of states
-# gets a second budget if it has this part of the depth of the longest complete run.
-_NEAR_END = 1 / 4
 # A search of states repeats a step for each of its lines at which a thread may be preempted. Beyond
 # so many lines in a run, its first round takes longer than hundreds of runs.
 _MANY_LINES = 1000
@@ -219,9 +216,6 @@ class ProgramRounds(TurnLoop):
             return Outlook.ENDLESS
         if self.account.frontier.is_past_peak:
             return Outlook.ENDING
-        length = getattr(self.sampler, "length", 0)
-        if length and self.account.largest.depth >= _NEAR_END * length:
-            return Outlook.POSSIBLE
         return Outlook.UNCLEAR
 
     def conclude(self) -> Report:
@@ -290,8 +284,6 @@ class ProgramRounds(TurnLoop):
             if only_shortens:
                 continue
             yield
-            if self.decision is Decision.FINISH and not is_full:
-                return "budget"
             steps = self._early_timed_steps
             taken = self.timed.steps if self.timed else 0
             if steps >= _TIMED_GROWTH * max(_EARLY_TIMED_STEPS, taken):

@@ -4,7 +4,7 @@ A breadth-first search stays near the start, and guided runs restart from states
 reach. So neither gets to the end of a design whose complete runs have thousands of steps, or
 hundreds on a large state. This run calls only the handlers of the steps that it takes.
 
-It has its own cache, and the budget does not count it. So it changes no other search.
+It has its own cache, so it changes no other search.
 """
 
 from __future__ import annotations
@@ -62,7 +62,6 @@ class LongRun:
     summary = ""
     outlook = ""
     notes: tuple[str, ...] = ()
-    budget_work = 0
 
     def __init__(self, search: CheckedSearch, seed: int) -> None:
         self.found: dict[Property, Verdict] = {}
@@ -77,6 +76,7 @@ class LongRun:
         self._walks = PlainWalks(self._own, self._note_findings, seed)
         self._random = Random(seed, "long run")
         self._noted: set[Property] = set()
+        self.budget_work = 0
         self._work = 0
         self._events = 0
         # The number of the step in which each process had a message, and each event happened, last.
@@ -104,7 +104,9 @@ class LongRun:
             with self._tables.using_up(True):
                 goes_on = next(self._steps, False)
             price = _PRICE_IF_ENDLESS if self._events > _EVENTS_OF_FINITE_RUN else 1
-            self._work += price * (MEASURED_STEP + CHECK + surcharges.total - charged)
+            step_work = MEASURED_STEP + CHECK + surcharges.total - charged
+            self.budget_work += step_work
+            self._work += price * step_work
             if not goes_on or self._walks.steps % _STEPS_PER_PAUSE == 0:
                 yield
             if not goes_on:

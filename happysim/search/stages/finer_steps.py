@@ -32,7 +32,7 @@ from happysim.model.program_form import (
 from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.programs.endless_runs import Search, endless_run
 from happysim.search.stages.past_exceptions import exception_in, without_proofs
-from happysim.spec.budget import CAP_FACTOR, SECOND, SLOW_MODELS, Budget, BudgetSample, FinalBudget
+from happysim.spec.budget import SECOND, Budget, BudgetSample, FinalBudget, follow_up_budget
 from happysim.spec.finer_scenario import finer_options, finer_options_in, with_finer_steps
 from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.missing_proof import MissingProof, Remedy
@@ -51,9 +51,8 @@ _SPARE_SHARE = 1 / 2
 _SPARE_SHARE_OF_TEST = 1 / 40
 # For a test with `max_worlds` in place of a budget: the nominal CPU seconds for each such state.
 _SECONDS_PER_STATE = 0.002
-# The least budget, in nominal CPU seconds, and the least cap on its CPU time.
+# The least budget, in nominal CPU seconds.
 _BUDGET_MIN = 0.25
-_CPU_SECONDS_MIN = 5.0
 # The values of `Report.stopped` after which no time or memory is left for another search.
 _FINAL_STOPS = "interrupt", "seconds", "turn", "memory", "worker", "disk", "disk full"
 # The limits of a strategy that count its runs or the steps of all of them.
@@ -325,9 +324,7 @@ class _SecondSearch:
 
 
 def _final_budget(seconds: float, on_pause: Callable[[], None] | None = None) -> FinalBudget:
-    seconds = max(_BUDGET_MIN, seconds)
-    cpu_seconds = max(_CPU_SECONDS_MIN, CAP_FACTOR * SLOW_MODELS * seconds)
-    return FinalBudget(seconds, on_pause=on_pause, cpu_seconds=cpu_seconds)
+    return follow_up_budget(max(_BUDGET_MIN, seconds), on_pause)
 
 
 def _verdict_on_exceptions(report: Report) -> Verdict | None:

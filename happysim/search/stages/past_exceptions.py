@@ -26,7 +26,7 @@ from happysim.model.note import Note, NoteKind
 from happysim.model.raised import AfterRaise
 from happysim.search.engines import Subject, subject_of
 from happysim.search.validation import flaw_past_exception, run_with
-from happysim.spec.budget import CAP_FACTOR, SECOND, SECONDS, SLOW_MODELS, FinalBudget
+from happysim.spec.budget import SECOND, SECONDS, follow_up_budget
 from happysim.spec.exception_rule import ExceptionRule
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.policy import Policy, capabilities
@@ -50,7 +50,8 @@ _FLOOR_SECONDS = 2.0
 _FLOOR_STATES = 10_000
 _FLOOR_RUNS = 100
 # Limits are not cut below these, which take little time.
-_STATES_MIN, _RUNS_MIN, _CPU_SECONDS_MIN = 500, 10, 3.0
+_STATES_MIN = 500
+_RUNS_MIN = 10
 # The states of a search that has no limit of which to take a part: of nodes, and of programs.
 _STATES, _STATES_OF_PROGRAMS = 100_000, 2_000
 # The values of `Report.stopped` after which no other search may start.
@@ -240,10 +241,10 @@ class FurtherSearches:
         bounds, can = self._bounds, capabilities(self._bounds.by)
         most = _Amounts(*(amount * share / self._share for amount in self._allowed))
         states = bounds.max_worlds and _part(bounds.max_worlds, share, _STATES_MIN, most.states)
-        budget = bounds.budget and _small_budget(min(share * bounds.budget.seconds, most.budget))
+        budget = bounds.budget and follow_up_budget(min(share * bounds.budget.seconds, most.budget))
         if not (states or budget or bounds.has_time_limit or can.is_sampling or can.is_simulated):
             if can.has_all_searches:
-                budget = _small_budget(min(share * SECONDS, most.budget))
+                budget = follow_up_budget(min(share * SECONDS, most.budget))
             else:
                 states = _STATES_OF_PROGRAMS if self._scenario.tables.has_programs else _STATES
                 states = _part(states, 1, _STATES_MIN, most.states)
@@ -276,13 +277,6 @@ class FurtherSearches:
             seconds=first.seconds + more.seconds,
             **counts,
         )
-
-
-def _small_budget(seconds: float) -> FinalBudget:
-    """Return a budget of `seconds` of nominal CPU time, whose cap is smaller in proportion."""
-    return FinalBudget(
-        seconds, cpu_seconds=max(_CPU_SECONDS_MIN, CAP_FACTOR * SLOW_MODELS * seconds)
-    )
 
 
 def _has_run(verdict: Verdict) -> bool:

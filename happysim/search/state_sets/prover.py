@@ -64,11 +64,10 @@ _UNBOUNDED = (
 
 
 class _Bounded(NamedTuple):
-    """A `proof`, the `limits` of the quantities that its bound has cut, and their `sizes`."""
+    """A `proof`, and the `limits` of the quantities that its bound has cut."""
 
     proof: BoundedProof
     limits: Limits
-    sizes: Sizes
 
 
 class Prover(CheckedSearch):
@@ -357,7 +356,7 @@ class Prover(CheckedSearch):
         limits = growth.limits(sorted(cuts, key=Quantity.sort_key))
         if not self._confirm(attempt, limits):
             return
-        bounded = _Bounded(bounded_proof(self.scenario, growth, cuts), limits, growth.sizes)
+        bounded = _Bounded(bounded_proof(self.scenario, growth, cuts), limits)
         for prop in left:
             if not exceeded(self._bounded.get(prop, bounded).limits, bounded.limits):
                 self._bounded[prop] = bounded
@@ -489,7 +488,7 @@ class Prover(CheckedSearch):
             if self.bounds.has_size_bound:
                 return (info(text),)
             return (no_proof(f"{text}; {_UNBOUNDED}", _UNFINISHED),)
-        proof, limits, sizes = self._bounded[prop]
+        proof, limits = self._bounded[prop]
         self._update_evidence()
         goals = [goal for goal in verdicts if _needs_run(goal) and not verdicts[goal].unknown]
         for goal in goals:
@@ -499,9 +498,6 @@ class Prover(CheckedSearch):
         names = [goal.name for goal in self._goals_beyond(prop) if not is_companion(goal)]
         lacks = self._evidence.lacks(prop, limits)
         finite = {} if lacks else self._evidence.finite_sizes_above(limits)
-        if finite and (budget := self.bounds.budget):  # See `runner/bound_trial.py`.
-            wider = Growth(sizes, {}, allowed={**limits, **finite})
-            budget.bound_to_try = bounded_proof(self.scenario, wider, limits)
         notes = notes_on_bound(self.scenario, proof.changed(beyond=(*names,)), lacks, finite)
         return (*notes, *self.reached.notes)
 

@@ -50,7 +50,7 @@ from happysim.search.timing.stuck_runs import with_lasso
 from happysim.search.timing.untimed import Untimed, UntimedInTurns
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.search.turn_loop import TurnLoop, Turns
-from happysim.spec.budget import Decision, Outlook
+from happysim.spec.budget import Outlook
 from happysim.spec.convergence.answers import Answer, notes_on
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.policy import Policy, capabilities
@@ -230,7 +230,7 @@ class TimedCheck(TurnLoop):
             self.stop("schedule")
         while wanted := self._wanted():
             yield
-            limit = "budget" if self.decision is Decision.FINISH else self._limit_of_runs()
+            limit = self._limit_of_runs()
             searches = [*self.proofs]
             if not limit:
                 searches += [*self.samplers, *self._stopped_runs]

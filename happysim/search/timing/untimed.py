@@ -202,7 +202,6 @@ class UntimedInTurns(Untimed):
         earlier_work = self._budget_work
         known: set[Property] = set()
         while loop.stopped is None:
-            loop.decision = self._check.decision
             # Its settings of the tables must not outlast its turn.
             with loop.searching():
                 if next(turns, "ended") is not None:

@@ -26,31 +26,14 @@ def frontier_after(levels, has_new_calls=True):
     return frontier
 
 
-@pytest.mark.parametrize("depth", [9, 11, 13, 15, 17, 19])
-def test_the_estimate_of_the_end_is_low_and_keeps_each_search_that_can_end(depth):
-    levels = [comb(40, each) for each in range(depth + 1)]
-    growth = 2**40 / sum(levels[:-1])
-    assert frontier_after(levels).growth_to_end <= growth
-    if growth <= 6:
-        assert frontier_after(levels).nears_end(6, keeps_growing=True)
-    if growth >= 1000:
-        assert not frontier_after(levels).nears_end(6, keeps_growing=False)
-
-
-def test_growing_counters_do_not_near_an_end_although_their_frontier_falls_behind():
-    frontier = frontier_after([comb(depth + 3, depth) for depth in range(30)])
-    assert frontier.outlook is Outlook.ENDING
-    assert not frontier.nears_end(6, keeps_growing=True)
-
-
 @pytest.mark.parametrize("depth", [18, 20, 25, 30])
 def test_forty_switches_are_on_course_to_end_from_a_fifth_of_their_states(depth):
     assert outlook_after([comb(40, each) for each in range(depth + 1)]) is Outlook.ENDING
 
 
-@pytest.mark.parametrize(("factor", "outlook"), [(3, Outlook.UNCLEAR), (1.4, Outlook.POSSIBLE)])
-def test_a_tree_is_not_on_course_to_end(factor, outlook):
-    assert outlook_after([round(factor**depth) for depth in range(30)]) is outlook
+@pytest.mark.parametrize("factor", [3, 1.4])
+def test_a_tree_is_not_on_course_to_end(factor):
+    assert outlook_after([round(factor**depth) for depth in range(30)]) is Outlook.UNCLEAR
 
 
 @pytest.mark.parametrize("counters", [1, 2, 3, 4])

@@ -27,11 +27,13 @@ from happysim.runner.samples import as_sample
 from happysim.search import turn_loop
 from happysim.search.exhaustive.outlook import Frontier
 from happysim.search.interleaved import interleaving
+from happysim.search.interleaved.interleaving import Interleaving
 from happysim.search.interleaved.passes import Passes
+from happysim.search.runs.long_run import LongRun
 from happysim.search.state_sets import endless_growth
 from happysim.search.state_sets.prover import Prover
 from happysim.search.turn_loop import TurnLoop
-from happysim.spec.budget import Awaited, Budget, Outlook, budget_sample_of
+from happysim.spec.budget import Budget, Outlook, budget_sample_of
 from tests.models.resending import Store, confirmed_is_stored, writer_and_disk
 from tests.support.kernels import one_kernel
 from tests.support.tables import slow_case
@@ -173,15 +175,30 @@ def test_counters_may_be_finite_only_if_they_stop(kind, most):
     assert sample.may_be_finite is (most is not None)
 
 
-@pytest.mark.parametrize(("nears_end", "budgets"), [(False, 2), (True, 6)])
-def test_a_search_gives_up_if_its_end_is_out_of_reach(nears_end, budgets, monkeypatch):
+def test_a_search_that_is_on_course_to_end_gets_one_budget(monkeypatch):
     monkeypatch.setattr(Frontier, "outlook", Outlook.ENDING)
-    monkeypatch.setattr(Frontier, "nears_end", lambda *arguments: nears_end)
     prop = always(counting(Counter, "abcdefghijkl", 3).scenario)(lambda world: not world.in_flight)
-    told = []
-    work = budget_sample_of(searched(prop, seconds=0.02, on_overrun=told.append)[prop]).work
-    assert work // 20_000 == budgets
-    assert [overrun.awaited for overrun in told] == [Awaited.END]
+    overruns = []
+    work = budget_sample_of(searched(prop, seconds=0.02, on_overrun=overruns.append)[prop]).work
+    assert (work // 20_000, overruns) == (1, [])
+
+
+def test_the_budget_counts_all_work_that_is_done_and_no_other(monkeypatch):
+    done = []
+    conclude = Interleaving.conclude
+
+    def count_and_conclude(loop):
+        (long_run,) = (sampler for sampler in loop.samplers if isinstance(sampler, LongRun))
+        assert loop.spare_work > 0
+        done.append(loop.search_work)
+        done.extend(part.budget_work for part in (loop.proofs, loop.guided, long_run))
+        return conclude(loop)
+
+    monkeypatch.setattr(Interleaving, "conclude", count_and_conclude)
+    prop = counting(Counter, "abcd", None)
+    work = budget_sample_of(searched(prop, seconds=0.5)[prop]).work
+    assert min(done) > 0
+    assert work == sum(done)
 
 
 @pytest.mark.parametrize(("kind", "names", "most"), [(Counter, "ab", 60), (Pinger, "abc", 12)])

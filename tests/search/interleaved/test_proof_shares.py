@@ -47,23 +47,6 @@ def test_its_share_grows_with_the_states_that_wait_in_the_other_search(options, 
     assert turns._share(turns._prover, spent, other_work=0) == getattr(proof_turns, share)
 
 
-@pytest.mark.parametrize(
-    ("options", "counted"),
-    [
-        ({}, 0),
-        ({"has_resend": True}, 30),
-        ({"has_cut": True}, 0),
-        ({"is_endless": True}, 0),
-        ({"has_cut": True, "is_endless": True}, 30),
-    ],
-)
-def test_its_work_stops_counting_at_the_limit_if_the_other_search_may_end(options, counted):
-    turns = turns_with(work=45, **options)
-    turns._due = 30
-    assert turns.counted_work(other_work=69, limit=100) == 30
-    assert turns.counted_work(other_work=70, limit=100) == counted
-
-
 @pytest.mark.parametrize(("end", "goes_on"), [(120, True), (140, False)])
 def test_a_long_attempt_near_its_end_gets_work_early(end, goes_on):
     turns = turns_with(has_cut=True, work_on_next_bound=90, work_for_next_bound=lambda: end)

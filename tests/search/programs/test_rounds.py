@@ -184,20 +184,12 @@ def test_each_round_pays_for_its_states_but_a_handler_call_is_paid_once():
 
 
 @pytest.mark.parametrize(
-    ("gap", "is_full", "run_length", "outlook"),
-    [
-        ("", True, 0, Outlook.UNCLEAR),
-        ("", True, 20, Outlook.POSSIBLE),
-        ("", True, 21, Outlook.UNCLEAR),
-        ("", False, 20, Outlook.UNCLEAR),
-        ("a large draw", True, 20, Outlook.ENDLESS),
-    ],
+    ("gap", "outlook"), [("", Outlook.UNCLEAR), ("a large draw", Outlook.ENDLESS)]
 )
-def test_a_proof_is_possible_from_a_quarter_of_the_longest_run(gap, is_full, run_length, outlook):
+def test_a_gap_rules_out_a_proof(gap, outlook):
     rounds = rounds_of()
     rounds.tables = SimpleNamespace(gap=gap)
-    rounds.sampler = SimpleNamespace(length=run_length)
-    count_round(rounds.account, is_full, calls=1, worlds=9, depth=5)
+    count_round(rounds.account, True, calls=1, worlds=9, depth=5)
     assert rounds.outlook() is outlook
 
 
@@ -282,6 +274,6 @@ def test_the_cheaper_searches_between_two_rounds(worlds, is_last, is_live, turns
     rounds._complete_runs = lambda *_: take("complete")
     rounds._advance = take
     list(rounds._between(worlds, is_last))
-    rounds.decision = Decision.FINISH
+    rounds.decision = Decision.STOP
     list(rounds._between(worlds, is_last))
     assert taken == turns

@@ -80,12 +80,12 @@ def test_an_unknown_verdict_names_an_exception_or_a_better_strategy():
 def test_the_outlook_is_that_of_the_best_search_that_can_still_prove():
     check = check_of()
     untimed, zones = check.proofs
-    untimed.outlook, zones.outlook = lambda: Outlook.ENDING, lambda: Outlook.POSSIBLE
+    untimed.outlook, zones.outlook = lambda: Outlook.ENDING, lambda: Outlook.UNCLEAR
     outlooks = [check.outlook()]
     for search in check.proofs:
         search.declined[FINE] = ""
         outlooks.append(check.outlook())
-    assert outlooks == [Outlook.ENDING, Outlook.POSSIBLE, Outlook.ENDLESS]
+    assert outlooks == [Outlook.ENDING, Outlook.UNCLEAR, Outlook.ENDLESS]
 
 
 def test_a_random_strategy_makes_just_its_runs_and_proves_nothing():
