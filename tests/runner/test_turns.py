@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import chain, repeat
 from math import inf
 from unittest import mock
 
@@ -188,7 +189,8 @@ def test_only_the_sample_that_a_suite_declares_takes_no_turns(bounds, policy, is
 def test_a_proof_is_repeated_if_the_turn_may_have_cut_its_sample(
     options, lasted, is_complete, stopped
 ):
-    clock = mock.Mock(perf_counter=iter([100, 100 + lasted]).__next__)
+    times = chain([100, 100], repeat(100 + lasted))
+    clock = mock.Mock(perf_counter=times.__next__)
     ended = replace(report(None), complete=is_complete)
     with (
         mock.patch.object(turns, "explore", return_value=ended),
