@@ -79,7 +79,7 @@ def test_the_message_and_the_trace_are_shown_once_before_a_long_shrink(
 @pytest.mark.slow
 def test_shrinking_shows_progress(lock, monkeypatch):
     monkeypatch.setattr(progress, "_FIRST_SECONDS", 0.0)
-    assert "shrinking unfenced: 7 steps so far, " in lock.run(*AT_RANDOM).err
+    assert "shrinking unfenced: 7 steps so far, " in lock.run(*AT_RANDOM, "-v").err
 
 
 @pytest.mark.slow
