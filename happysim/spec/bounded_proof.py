@@ -58,9 +58,11 @@ class BoundedProof(_Fields):
         beyond: The names of the scenario's properties that need a run beyond the limits.
         limits: The limits as data, for each node whose class does not change. It is not an item
             of the tuple, which users may unpack into three names.
+        single_steps: For the engine: the names of the limited fields that cannot grow twice.
     """
 
     limits: tuple[Limit, ...] = ()
+    single_steps: tuple[str, ...] = ()
 
     def with_limits(self, limits: tuple[Limit, ...]) -> BoundedProof:
         """For the engine: return the same proof with `limits`."""
@@ -69,8 +71,10 @@ class BoundedProof(_Fields):
         return proof
 
     def changed(self, **fields: Any) -> BoundedProof:
-        """For the engine: like `_replace`, but keep the `limits`."""
-        return self._replace(**fields).with_limits(self.limits)
+        """For the engine: like `_replace`, but keep the other attributes."""
+        proof = BoundedProof(*self._replace(**fields))
+        vars(proof).update(vars(self))
+        return proof
 
     @property
     def note(self) -> Note:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
+from happysim.front.reporting.bound_offer import is_one_of_cases, offer_of
 from happysim.model.node import Node
 from happysim.model.note import NoteKind
 from happysim.model.timer import DataTimer
@@ -13,6 +14,8 @@ from happysim.search.exhaustive.dict_order import dict_order_hint
 from happysim.search.exhaustive.outlook import unbounded_sends
 from happysim.search.state_sets.idle import is_checked_when_idle
 from happysim.search.state_sets.obstacles import obstacle_of
+from happysim.search.state_sets.quantity_names import classes_with, joined
+from happysim.search.state_sets.sizes import Quantity
 from happysim.search.vacuity.sources import attributes_read_by, is_users
 from happysim.spec.bounded_proof import NO_PROOF, BoundedProof, bounded_proof_of
 from happysim.spec.budget import budget_sample_of
@@ -56,17 +59,17 @@ def proved_bound_in(report: Report) -> str:
 
     Returns an empty string if it has none.
     """
-    proofs = [shown_proof(report, prop) for prop in report.undecided]
-    if not proofs or proofs[0] is None or None in proofs or is_of_suite(report.scenario):
+    proofs = {prop: proof for prop in report.undecided if (proof := shown_proof(report, prop))}
+    if not proofs or len(proofs) < len(report.undecided) or is_of_suite(report.scenario):
+        return ""
+    if any(map(is_one_of_cases, proofs)):
         return ""
     if any(note.detail == NO_PROOF for prop in report.undecided for note in report[prop].notes):
         return ""
-    advice = _advice(report.scenario, proofs[0].condition)
+    advice = offer_of({prop: proof.condition for prop, proof in proofs.items()})
     text = f"{_queued_copies(report.scenario)}for a verdict of Holds, {advice}"
-    if "bounded" not in getattr(report.scenario.function, "__globals__", ["bounded"]):
-        text += ", and import `bounded` from happysim"
-    if proofs[0].beyond:
-        text += f"; {', '.join(proofs[0].beyond)} must then have a scenario without that bound"
+    if beyond := dict.fromkeys(name for proof in proofs.values() for name in proof.beyond):
+        text += f"; that bound has no run for {joined([*beyond])}"
     return f"{text}; runs beyond a bound are only sampled"
 
 
@@ -95,7 +98,7 @@ def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:
     if tables.declared.timing is not None:
         return ""  # These states are those of the search that ignores time.
     if is_of_suite(scenario):
-        return _growth_in_suite(scenario, tables)
+        return _growth_in_suite(scenario)
     why = _growth(scenario, tables, properties)
     if why:
         why += "; runs beyond a bound are only sampled"
@@ -107,21 +110,24 @@ def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:
     return ". ".join(filter(None, [dict_order_hint(tables), why]))
 
 
-def _growth_in_suite(scenario: Scenario, tables: Tables) -> str:
+def _growth_in_suite(scenario: Scenario) -> str:
     """Describe a growing field to the user of a suite, who cannot change its scenarios."""
     if scenario.bounds.unknown_passes or scenario.bounds.max_depth is not None:
         return ""  # The suite's own limits end the search.
-    for kind, field, is_length, most in _growing_fields(tables):
+    if fields := _growing_fields(scenario):
         return (
-            f"{_grown(kind, field, is_length, most)}; if it is unbounded, let {kind} stop at a "
+            f"{_grown(fields)}; if it is unbounded, let {fields[0][0]} stop at a "
             "limit, or end the search with --max-depth; bugs beyond a bound are not found"
         )
     return ""
 
 
-def _grown(kind: str, field: str, is_length: bool, most: int) -> str:
-    what = "has reached length" if is_length else "has grown to"
-    return f"{kind}.{field} {what} {most}, and each value is a new state"
+def _grown(fields: Sequence[tuple[str, str, bool, int]]) -> str:
+    clauses = []
+    for kind, field, is_length, most in fields:
+        what = "has reached length" if is_length else "has grown to"
+        clauses.append(f"{kind}.{field} {what} {most}")
+    return f"{joined(clauses)}, and each value is a new state"
 
 
 def _growth(scenario: Scenario, tables: Tables, properties: Sequence[Property]) -> str:
@@ -133,13 +139,13 @@ def _growth(scenario: Scenario, tables: Tables, properties: Sequence[Property]) 
             f"`{choice}` can send {text} any number of times before it arrives, and each copy in "
             f"flight is a new state; {_remedy_for_resends(tables, properties)}"
         )
-    if fields := _growing_fields(tables):
+    if fields := _growing_fields(scenario):
         limits = []
         for kind, field, is_length, most in fields:
             value = f"len(each.{field})" if is_length else f"each.{field}"
             limits.append(f"all({value} <= {_bound(most)} for each in world.nodes({kind}))")
         advice = _remedy_for_field(scenario, fields[0][1], " and ".join(limits))
-        causes.append(f"{_grown(*fields[0])}; {advice}")
+        causes.append(f"{_grown(fields)}; {advice}")
     elif waits := _growth_of_waits(scenario, tables, bool(resent)):
         causes.append(waits)
     if causes:
@@ -249,14 +255,14 @@ def _growing_timers(tables: Tables) -> Iterator[tuple[str, str]]:
         yield from ((process.name, timer) for timer, each in sizes.items() if _grows(each))
 
 
-def _growing_fields(tables: Tables) -> list[tuple[str, str, bool, int]]:
+def _growing_fields(scenario: Scenario) -> list[tuple[str, str, bool, int]]:
     """Return the node fields that keep growing during the search, the largest first.
 
     Each is its class, its name, whether its size is a length or else its value, and the largest
     size.
     """
     found: dict[tuple[str, str, bool], int] = {}
-    for process, visited in _in_order(tables):
+    for process, visited in _in_order(scenario.tables):
         if not isinstance(process, NodeProcess):
             continue
         states = [each for each in visited[:_STATES_MAX] if isinstance(each, NodeState)]
@@ -266,17 +272,17 @@ def _growing_fields(tables: Tables) -> list[tuple[str, str, bool, int]]:
             measured = [_measure(each.fields[at]) for each in states if not each.version]
             sizes = [size for size, _ in measured]
             if _grows(sizes):
-                key = _class_name(process.kind, name), name, measured[-1][1]
+                key = _class_name(scenario, process.kind, name), name, measured[-1][1]
                 found[key] = max(found.get(key, 0), *sizes)
     return [(*key, found[key]) for key in sorted(found, key=lambda key: -found[key])]
 
 
-def _class_name(kind: type[Node], field: str) -> str:
-    """Return the name of `kind`, or of the class with `field` from which `byzantine` made it."""
-    base: type[Node] = kind.__bases__[0]
-    if "happysim_honest_picks" in vars(kind) and field in base.happysim_fields:
-        return base.__name__
-    return kind.__name__
+def _class_name(scenario: Scenario, kind: type[Node], field: str) -> str:
+    """Name the first class with `field` of `kind` that the module of `scenario` has a name for."""
+    names = getattr(scenario.function, "__globals__", {})
+    classes = classes_with(Quantity(kind, (field,), is_length=False))
+    known = (base for base in classes if names.get(base.__name__) is base)
+    return next(known, classes[0]).__name__
 
 
 def _measure(value: Any) -> tuple[int, bool]:

@@ -6,19 +6,17 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from happysim.content.plain_text import count_of
-from happysim.model.node import Node, own_fields
 from happysim.model.note import Note
 from happysim.search.state_sets.bound_evidence import is_essential
 from happysim.search.state_sets.growth import Growth
-from happysim.search.state_sets.sizes import (
-    COLLECTION,
-    ENUM,
-    INTEGER,
-    MAPPING,
-    OPEN_CALLS,
-    RUNS,
-    Quantity,
+from happysim.search.state_sets.quantity_names import (
+    exact_classes,
+    is_of_open_calls,
+    joined,
+    name_of,
+    owner_of,
 )
+from happysim.search.state_sets.sizes import COLLECTION, ENUM, INTEGER, MAPPING, RUNS, Quantity
 from happysim.search.vacuity.facts import Lack, Rivalry
 from happysim.spec.bounded_proof import ITEMS, VALUES, BoundedProof, Limit, no_proof
 from happysim.spec.scenario import Scenario
@@ -27,13 +25,15 @@ from happysim.spec.scenario import Scenario
 def bounded_proof(scenario: Scenario, growth: Growth, cuts: Iterable[Quantity]) -> BoundedProof:
     """Describe a proof within `growth`, in which only the quantities `cuts` were cut."""
     ordered = sorted(cuts, key=Quantity.sort_key)
-    *others, last = [_in_words(scenario, growth, each) for each in ordered]
     proof = BoundedProof(
-        text=f"{', '.join(others)} and {last}" if others else last,
+        text=joined([_in_words(scenario, growth, each) for each in ordered]),
         condition=" and ".join(_as_code(scenario, growth, each) for each in ordered),
     )
     limits = (limit for quantity in ordered for limit in _as_data(scenario, growth, quantity))
-    return proof.with_limits(tuple(limits))
+    proof = proof.with_limits(tuple(limits))
+    single = (quantity for quantity in ordered if not growth.grows_twice(quantity))
+    proof.single_steps = tuple(dict.fromkeys(name_of(scenario, quantity) for quantity in single))
+    return proof
 
 
 def notes_on_bound(
@@ -41,12 +41,20 @@ def notes_on_bound(
 ) -> tuple[Note, ...]:
     """Return the notes on `proof`.
 
-    They rule out the hint if it `lacks` evidence, or stops short of the sizes of `finite` fields.
+    They rule out the hint if it `lacks` evidence, stops short of the sizes of `finite` fields, or
+    lets a field grow only once. Most bugs need a second term, attempt or entry.
     """
     if finite:
         reached = " and ".join(_reached_text(scenario, *item) for item in finite.items())
         proof = proof.changed(text=f"{proof.text}, but runs take {reached}")
         why = "as within=, that bound would cut a field that seems to stop growing by itself"
+        return proof.note, no_proof(why, "")
+    if proof.single_steps and not lacks:
+        single = joined(proof.single_steps)
+        proof = proof.changed(
+            text=f"{proof.text}, but {single} cannot grow twice within that bound"
+        )
+        why = "as within=, that bound would leave out a second attempt or a second leader"
         return proof.note, no_proof(why, "")
     if not lacks:
         return (proof.note,)
@@ -62,26 +70,7 @@ def notes_on_bound(
 
 def _reached_text(scenario: Scenario, quantity: Quantity, size: int) -> str:
     reached = count_of(size, "item") if quantity.is_length else f"{size:,}"
-    return f"{_name_of(scenario, quantity)} to {reached}"
-
-
-def _name_of(scenario: Scenario, quantity: Quantity) -> str:
-    root, *steps = quantity.path
-    method, _, field = root.rpartition(".")
-    name = field + "".join("[...]" if each in (ITEMS, VALUES) else f".{each}" for each in steps)
-    plain = "a plain " if _has_subclass(scenario, quantity.kind) else ""
-    owner = f"{plain}{quantity.kind.__name__}"
-    if field == RUNS:
-        return f"the waiting runs of {owner}.{method}"
-    if _is_of_open_calls(quantity):
-        return f"the open calls of {owner}"
-    if method:
-        return f"local `{name}` of {owner}.{method}"
-    return f"`{name}`" if _kinds_in(scenario) == {quantity.kind} else f"`{name}` of {owner}"
-
-
-def _is_of_open_calls(quantity: Quantity) -> bool:
-    return quantity.path[0] == OPEN_CALLS and OPEN_CALLS not in own_fields(quantity.kind)
+    return f"{name_of(scenario, quantity)} to {reached}"
 
 
 def _as_data(scenario: Scenario, growth: Growth, quantity: Quantity) -> Iterator[Limit]:
@@ -94,7 +83,7 @@ def _as_data(scenario: Scenario, growth: Growth, quantity: Quantity) -> Iterator
             yield Limit(
                 str(node.name),
                 path,
-                _name_of(scenario, quantity),
+                name_of(scenario, quantity),
                 growth.limit(quantity),
                 is_length,
                 is_signed=quantity in growth.sizes.negative,
@@ -103,14 +92,13 @@ def _as_data(scenario: Scenario, growth: Growth, quantity: Quantity) -> Iterator
 
 
 def _in_words(scenario: Scenario, growth: Growth, quantity: Quantity) -> str:
-    subject = f"every {_name_of(scenario, quantity)}"
+    subject = f"every {name_of(scenario, quantity)}"
     limit = growth.limit(quantity)
     method, _, field = quantity.path[0].rpartition(".")
-    plain = "plain " if _has_subclass(scenario, quantity.kind) else ""
-    node = f"every {plain}{quantity.kind.__name__}"
+    node = f"every {owner_of(scenario, quantity)}"
     if field == RUNS:
         return f"{node} has at most {count_of(limit, 'waiting run')} of `{method}`"
-    if _is_of_open_calls(quantity):
+    if is_of_open_calls(quantity):
         return f"{node} has at most {count_of(limit, 'open call')}"
     if quantity.is_length:
         return f"{subject} has at most {count_of(limit, 'item')}"
@@ -119,19 +107,10 @@ def _in_words(scenario: Scenario, growth: Growth, quantity: Quantity) -> str:
     return f"{subject} is at most {limit:,}"
 
 
-def _kinds_in(scenario: Scenario) -> set[type[Node]]:
-    """Return the classes of the nodes, and those that they may be upgraded to."""
-    return {later.kind for each in scenario.tables.nodes for later in each.versions}
-
-
-def _has_subclass(scenario: Scenario, kind: type[Node]) -> bool:
-    return any(issubclass(each, kind) for each in _kinds_in(scenario) - {kind})
-
-
 def _as_code(scenario: Scenario, growth: Growth, quantity: Quantity) -> str:
     """Return a condition on `world` that limits `quantity`, and skips values of other types."""
     kind, path, forms = quantity.kind, quantity.path, growth.sizes.forms
-    clauses, value = [f"for each in {_nodes(scenario, kind)}"], f"each.{path[0]}"
+    clauses, value = [f"for each in {_nodes(scenario, quantity)}"], f"each.{path[0]}"
     method, _, local = path[0].rpartition(".")
     if local == RUNS:
         value = f"len(each.waiting_in({method!r}))"
@@ -170,12 +149,14 @@ def _test_for(value: str, step: str) -> str:
     return f"hasattr({value}, {'values' if step == VALUES else step!r})"
 
 
-def _nodes(scenario: Scenario, kind: type[Node]) -> str:
-    """Return code for the nodes of class `kind`, which works in the module of `scenario`."""
+def _nodes(scenario: Scenario, quantity: Quantity) -> str:
+    """Return code for the nodes of `quantity`, which works in the module of `scenario`."""
     names: dict[str, Any] = getattr(scenario.function, "__globals__", {})
+    for base in exact_classes(scenario, quantity):
+        if names.get(base.__name__) is base:
+            return f"world.nodes({base.__name__})"
+    kind = quantity.kind
     nodes = scenario.tables.nodes
-    if names.get(kind.__name__) is kind and not _has_subclass(scenario, kind):
-        return f"world.nodes({kind.__name__})"
     if any(each.upgrades for each in nodes):
         return f"world.nodes() if each.__class__.__name__ == {kind.__name__!r}"
     if all(each.kind is kind for each in nodes):

@@ -24,10 +24,11 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import bound
 from happysim.search.runs.work import SECOND
 from happysim.search.state_sets.declined import Declined
+from happysim.search.state_sets.fair_run import FairRun
 from happysim.search.state_sets.local_graph import LocalGraph, Transition
 from happysim.search.state_sets.modes import declining_hangs
 from happysim.search.state_sets.region import Region
-from happysim.search.state_sets.sizes import Quantity, Sizes
+from happysim.search.state_sets.sizes import RISES_MIN, Quantity, Sizes
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.worlds.world import World
 
@@ -37,8 +38,6 @@ _ROUNDS, _IDLE_ROUNDS = 400, 32
 _WORK_MAX = SECOND // 4
 # The number of messages, the latest ones, that a process keeps.
 _MESSAGES = 8
-# A quantity that has grown in fewer steps is not named as one that keeps growing.
-_RISES_MIN = 8
 
 
 class RunGrowth(NamedTuple):
@@ -136,7 +135,7 @@ class GreedyRun:
 
     def growing(self) -> list[Quantity]:
         """Return the quantities that have grown often, and still in the second half of the run."""
-        often = {quantity for (_, quantity), rises in self._rises.items() if rises >= _RISES_MIN}
+        often = {quantity for (_, quantity), rises in self._rises.items() if rises >= RISES_MIN}
         return [quantity for quantity in self._late_risers() if quantity in often]
 
     def _late_risers(self) -> list[Quantity]:
@@ -213,6 +212,19 @@ def growth_of(
             return GreedyRun(*region_and_start(search), only, long_work).growth()
     except Declined:
         return RunGrowth()
+
+
+def keeps_growing_above(size: int, quantity: Quantity, search: CheckedSearch) -> bool:
+    """Return whether a greedy or a fair run of `search` takes `quantity` above `size`, and on."""
+    greedy = growth_of(search, quantity)
+    if greedy.goes_on and greedy.largest > size:
+        return True
+    try:
+        with declining_hangs():
+            run = FairRun(*region_and_start(search), lambda other: other == quantity)
+            return run.growing().get(quantity, 0) > size
+    except Declined:
+        return False
 
 
 def region_and_start(search: CheckedSearch) -> tuple[Region, World]:

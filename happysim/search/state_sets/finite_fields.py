@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.state_sets.endless_growth import growth_of
+from happysim.search.state_sets.endless_growth import keeps_growing_above
 from happysim.search.state_sets.run_sizes import RunSizes
 from happysim.search.state_sets.sizes import Quantity
 from happysim.worlds.world import World
@@ -25,7 +25,7 @@ def finite_size_above(
     """Return the largest size of `quantity` in `runs`, if that is above `limit` and seems final.
 
     One that keeps growing has its largest size only late in the longest runs. A queue may be short
-    in all of them, so a greedy run of `search` then tries to make it grow.
+    in all of them, so further runs of `search` then try to make it grow.
     """
     peaks = []
     for run in runs:
@@ -39,7 +39,6 @@ def finite_size_above(
     depth = min(peak.depth for peak in peaks if peak.size == size)
     if 2 * depth >= max(map(len, runs)):
         return None
-    greedy = growth_of(search, quantity)
-    if greedy.goes_on and greedy.largest > size:
+    if keeps_growing_above(size, quantity, search):
         return None
     return size

@@ -24,6 +24,8 @@ class Growth:
     allowed: dict[Quantity, int] = field(default_factory=dict)
     # The largest sizes in the states it was asked about, by the quantities that were too large.
     _largest: dict[Group, dict[Quantity, int]] = field(default_factory=dict, init=False)
+    # The sizes above the initial one in the states that were inside.
+    _inside: dict[Quantity, set[int]] = field(default_factory=dict, init=False)
 
     @classmethod
     def uniform(cls, sizes: Sizes, starts: Iterable[tuple[int, ...]], level: int = 0) -> Growth:
@@ -55,7 +57,14 @@ class Growth:
                 if size > self.limit(quantity):
                     too_large[quantity] = size
         keep_largest(self._largest.setdefault(frozenset(too_large), {}), grown)
+        if not too_large:
+            for quantity, size in grown:
+                self._inside.setdefault(quantity, set()).add(size)
         return next(iter(too_large.items()), None)
+
+    def grows_twice(self, quantity: Quantity) -> bool:
+        """Return whether `quantity` has had two sizes above its initial one inside this bound."""
+        return len(self._inside.get(quantity, ())) > 1
 
     def groups(self, cuts: Collection[Quantity]) -> list[Group]:
         """Return the smallest sets of `cuts` whose limits must all rise to admit a further state.

@@ -25,6 +25,8 @@ ENUM = "enum"
 _DEPTH_MAX = 4
 # The work of measuring a value.
 _VALUE_PRICE = 3
+# A quantity that has grown in fewer steps of a run is not named as one that keeps growing.
+RISES_MIN = 8
 
 Path = tuple[str, ...]
 
