@@ -50,10 +50,8 @@ def notes_on_bound(
         why = "as within=, that bound would cut a field that seems to stop growing by itself"
         return proof.note, no_proof(why, "")
     if proof.single_steps and not lacks:
-        single = joined(proof.single_steps)
-        proof = proof.changed(
-            text=f"{proof.text}, but {single} cannot grow twice within that bound"
-        )
+        lack = f"{joined(proof.single_steps)} cannot grow twice"
+        proof = proof.changed(text=f"{proof.text}, but {lack} within that bound")
         why = "as within=, that bound would leave out a second attempt or a second leader"
         return proof.note, no_proof(why, "")
     if not lacks:

@@ -114,7 +114,7 @@ def _title_of(view: Any, field: str) -> str:
 
 
 def _changing_fields(graph: LocalGraph, visited: Sequence[tuple[int, int]]) -> str:
-    """Name the fields, such as strings, that keep changing in the `visited` states, or return ""."""
+    """Name fields, such as strings, that keep changing in the `visited` states, or return ""."""
     nodes = _slots_of_nodes(graph)
     values: defaultdict[tuple[int, str], set[object]] = defaultdict(set)
     for slot, state in visited:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Sequence
 
 from happysim.model.node import Node, own_fields
@@ -70,13 +71,13 @@ def name_of(scenario: Scenario, quantity: Quantity) -> str:
 
 def growth_text(scenario: Scenario, quantities: Collection[Quantity]) -> str:
     """Say that all `quantities` keep growing, or return "" if there are none."""
-    fields: dict[str, list[str]] = {}
+    fields: defaultdict[str, list[str]] = defaultdict(list)
     waits = []
     for quantity in _outermost(quantities):
         owner = classes_with(quantity)[0].__name__
         if is_of_waits(quantity):
             waits.append(_name_of_waits(quantity, owner))
-        elif _path_text(quantity) not in fields.setdefault(owner, []):
+        elif _path_text(quantity) not in fields[owner]:
             fields[owner].append(_path_text(quantity))
     groups = [_fields_of(scenario, names, owner) for owner, names in fields.items()]
     groups += dict.fromkeys(waits)
@@ -97,9 +98,8 @@ def _outermost(quantities: Collection[Quantity]) -> list[Quantity]:
     """Sort `quantities`, and leave out those inside another, as the terms in a log are."""
     kept: list[Quantity] = []
     for quantity in sorted(quantities, key=Quantity.sort_key):
-        if not any(
-            outer.kind is quantity.kind and quantity.is_within(outer.path) for outer in kept
-        ):
+        paths = (outer.path for outer in kept if outer.kind is quantity.kind)
+        if not any(map(quantity.is_within, paths)):
             kept.append(quantity)
     return kept
 
