@@ -20,7 +20,7 @@ from happysim.worlds.world import World
 
 # The run ends after so many steps, or after so much work.
 _STEPS_MAX = 2_000
-_WORK_MAX = SECOND // 8
+_WORK_MAX = SECOND // 4
 # Timers and actions wait for no more than this many deliveries in a row.
 _DELIVERIES_MAX = 64
 
