@@ -29,7 +29,9 @@ from happysim.runner.turns import TurnLimits, take_turn
 from happysim.runner.worker_searches import Search
 from happysim.sans_io import connect
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.state_sets.endless_growth import keeps_growing_above
 from happysim.search.state_sets.growing_parts import growing_in
+from happysim.search.state_sets.sizes import Quantity
 from happysim.spec.budget import Budget, budget_sample_of
 from happysim.spec.missing_proof import Remedy
 from happysim.spec.report import Report
@@ -86,12 +88,59 @@ class TwoCounters(Node):
         self.second += 1
 
 
+class ManyCounters(Node):
+    a: int = 0
+    b: int = 0
+    c: int = 0
+    d: int = 0
+    e: int = 0
+    f: int = 0
+    limited: int = 0
+
+    @action(over="abcdef")
+    def count(self, host, name):
+        setattr(self, name, getattr(self, name) + 1)
+
+    @action(when=lambda self: self.limited < 30)
+    def count_to_limit(self, host):
+        self.limited += 1
+
+
+class Candidate(Node):
+    """Its log grows only if it waits for the answer to its latest campaign."""
+
+    term: int = 0
+    log: list[int] = []
+
+    @action
+    def campaign(self, host):
+        self.term += 1
+        host.send("store", Put(0))
+
+    @on(Stored)
+    def win(self, host, sender, stored):
+        if self.term not in self.log:
+            self.log.append(self.term)
+
+
+class Leader(Candidate):
+    pass
+
+
 class Talker(Node):
     text: str = ""
 
     @action
     def talk(self, host):
         self.text += "a"
+
+
+class CountingTalker(Talker):
+    count: int = 0
+
+    @action
+    def step(self, host):
+        self.count += 1
 
 
 class Chatter:
@@ -169,7 +218,13 @@ def growing_of(prop):
 @pytest.mark.parametrize(
     ("kind", "text"),
     [
-        (TwoCounters, "`first` of TwoCounters and `second` of TwoCounters keep growing"),
+        (TwoCounters, "`first` and `second` of TwoCounters keep growing"),
+        (ManyCounters, "`a`, `b`, `c`, `d`, `e` and `f` of ManyCounters keep growing"),
+        (Leader, "`log` and `term` of Candidate keep growing"),
+        (
+            CountingTalker,
+            "`count` of CountingTalker keeps growing, and `text` of Talker keeps taking new values",
+        ),
         (Talker, "`text` of Talker keeps taking new values"),
         (connect(Chatter, timeouts="talk"), "the connected Chatter keeps taking new values"),
         (Sleeper, "local `rounds` of Sleeper.on_start keeps growing"),
@@ -179,6 +234,36 @@ def growing_of(prop):
 )
 def test_all_that_grows_is_named_and_nothing_else(kind, text):
     assert growing_of(always(scenario_with(kind))(lambda world: True)).text == text
+
+
+class BusyStore(Store):
+    @action
+    def count(self, host):
+        self.value += 1
+
+
+class Handler(Node):
+    """Counts up to `most`, once the store has answered."""
+
+    most: int | None
+    is_ready: bool = False
+    handled: int = 0
+
+    async def on_start(self, host):
+        await host.call("store", Store.get())
+        self.is_ready = True
+
+    @action(when=lambda self: self.is_ready and self.handled != self.most)
+    def handle(self, host):
+        self.handled += 1
+
+
+@pytest.mark.parametrize("most", [None, 60])
+def test_a_counter_beside_a_busy_node_is_taken_for_finite_only_if_it_is(most):
+    prop = always(lambda: World.of(Handler("node", most), BusyStore("store")))(lambda world: True)
+    search = CheckedSearch(prop.scenario, [], prop.scenario.bounds)
+    handled = Quantity(Handler, ("handled",), is_length=False)
+    assert keeps_growing_above(50, handled, search) is (most is None)
 
 
 def test_a_limit_allows_two_steps_of_any_size():

@@ -98,7 +98,7 @@ def test_a_goal_beyond_the_bound_is_named(monkeypatch) -> None:
     safe, goal = always(scenario)(is_fine), reachable(scenario)(far)
     report = explore(scenario, safe, goal, by=replace(portfolio(), head_start=20), max_worlds=5000)
     assert bounded_proof_of(report[safe]).beyond == ("far",)
-    assert "far must then have a scenario without that bound" in proved_bound_in(report)
+    assert "that bound has no run for far" in proved_bound_in(report)
 
 
 class Tally:
