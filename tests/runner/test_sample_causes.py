@@ -97,7 +97,7 @@ class ManyCounters(Node):
     f: int = 0
     limited: int = 0
 
-    @action(over="abcdef")
+    @action(over=[*"abcdef"])
     def count(self, host, name):
         setattr(self, name, getattr(self, name) + 1)
 

@@ -14,9 +14,6 @@ from happysim.front.reporting.state_growth import proved_bound_in
 from happysim.proofs import bounded_proof_of, state_sets
 from happysim.spec.declarations.discovery import stated_in
 from tests.search.state_sets.test_widening import report_after_bounds
-from tests.support.kernels import one_kernel
-
-pytestmark = one_kernel
 
 OFFICE = """
 from happysim import Node, World, action, always
