@@ -173,6 +173,8 @@ def test_the_advice_bounds_every_field_that_grows_and_no_messages() -> None:
 
     said = why(three, 12_000)
     assert said.startswith("`fire a again` can send Ask()")
+    assert re.search(r"Clock.ticks has grown to \d+", said)
+    assert re.search(r"Log.lines has reached length \d+", said)
     assert "in_flight" not in said
     line = re.search(r"@(bounded\(.*\)) above", said)
     assert line
@@ -231,7 +233,7 @@ def test_a_field_that_within_reads_is_not_called_unbounded() -> None:
 def test_a_vacuous_property_is_offered_no_bound() -> None:
     prop = always(clocks)(lambda world: world["a"].ticks >= 0)
     report = explore(clocks, prop, by=bfs(), max_worlds=5)
-    proved = replace(report[prop], notes=(BoundedProof("it is small", "True").note,))
+    proved = replace(report[prop], notes=(BoundedProof("it is small", "True", ("far",)).note,))
     report = replace(report, verdicts={prop: proved})
-    assert proved_bound_in(report)
+    assert "that bound has no run for far" in proved_bound_in(report)
     assert not proved_bound_in(replace(report, warnings=(nothing_to_check(prop.name, "idle"),)))

@@ -8,7 +8,6 @@ from dataclasses import replace
 import pytest
 
 from happysim import Host, Node, World, action, always, bfs, check, explore, portfolio, reachable
-from happysim.front.reporting.state_growth import proved_bound_in
 from happysim.invariants import single_leader_per_term
 from happysim.proofs import bounded_proof_of, state_sets
 from happysim.sans_io import connect
@@ -98,7 +97,6 @@ def test_a_goal_beyond_the_bound_is_named(monkeypatch) -> None:
     safe, goal = always(scenario)(is_fine), reachable(scenario)(far)
     report = explore(scenario, safe, goal, by=replace(portfolio(), head_start=20), max_worlds=5000)
     assert bounded_proof_of(report[safe]).beyond == ("far",)
-    assert "that bound has no run for far" in proved_bound_in(report)
 
 
 class Tally:
