@@ -250,8 +250,12 @@ class Handler(Node):
     handled: int = 0
 
     async def on_start(self, host):
-        await host.call("store", Store.get())
-        self.is_ready = True
+        while True:
+            try:
+                await host.call("store", Store.get(), timeout=1)
+                self.is_ready = True
+            except TimeoutError:
+                await host.sleep(1)
 
     @action(when=lambda self: self.is_ready and self.handled != self.most)
     def handle(self, host):

@@ -63,9 +63,13 @@ class FairRun:
         return largest
 
     def _deliver(self) -> None:
+        """Deliver messages until there are none, or until they go round in a cycle."""
+        seen = set()
         for _ in range(_DELIVERIES_MAX):
-            if not self._in_flight:
+            state = tuple(self._states), tuple(self._in_flight)
+            if not self._in_flight or state in seen:
                 return
+            seen.add(state)
             message = self._in_flight.popleft()
             slot = self._graph.target(message)
             if steps := self._steps_of(slot, message):
