@@ -60,10 +60,58 @@ class Order(NamedTuple):
         return tuple(sorted({self.first, other} - {0}))
 
 
+class Timeout(NamedTuple):
+    """A `call`, a `call_all` or an `until` times out in that `step`."""
+
+    step: int
+
+    @property
+    def steps(self) -> tuple[int, ...]:
+        """The steps that its line names."""
+        return (self.step,)
+
+
+class LongWait(NamedTuple):
+    """A call or an action is possible after step `due`, but comes much later, in that `step`.
+
+    `request` is the delivery of the first message that it sends, if any.
+    """
+
+    step: int
+    due: int
+    request: Choice | None
+
+    @property
+    def steps(self) -> tuple[int, ...]:
+        """The steps that its line names."""
+        return (self.step,)
+
+
+class Lag(NamedTuple):
+    """A task can go on after step `due`, but has not taken that `turn` by step `before`.
+
+    If it is `of_messages`, the run passes only if the task's messages arrive before that step too.
+    """
+
+    turn: Choice
+    due: int
+    before: int
+    of_messages: bool
+
+    @property
+    def steps(self) -> tuple[int, ...]:
+        """The steps that its line names."""
+        return (self.due, self.before) if self.due else (self.before,)
+
+
+# A cause that lies in when steps are taken, and not in a fault.
+Ordering = Order | Timeout | LongWait | Lag
+
+
 class Need(NamedTuple):
     """The `cause` of a failure, with its evidence: the `passing_run` that lacks it."""
 
-    cause: Fault | Order
+    cause: Fault | Ordering
     passing_run: Schedule
 
 
@@ -72,7 +120,7 @@ class Explanation:
     """What one counterexample needs.
 
     Attributes:
-        needs: Its needed faults, and then its needed orders.
+        needs: Its needed faults, and then its needed orderings.
         other_faults: The faults that no replay has shown to be needed.
         is_replayed: False if the run is too costly to replay with changes, or if it then passes
             even without any.
@@ -95,11 +143,12 @@ class Explanation:
         return self.is_replayed and not self.is_cut_short
 
     @property
-    def orders(self) -> list[Order]:
-        """The needed orders."""
-        return [need.cause for need in self.needs if isinstance(need.cause, Order)]
+    def orderings(self) -> list[Ordering]:
+        """The needs that are not faults."""
+        return [need.cause for need in self.needs if not isinstance(need.cause, Fault)]
 
     @property
     def late_messages(self) -> list[Message]:
         """The messages whose delay is needed."""
-        return [order.late_message for order in self.orders if order.late_message]
+        orders = [cause for cause in self.orderings if isinstance(cause, Order)]
+        return [order.late_message for order in orders if order.late_message]

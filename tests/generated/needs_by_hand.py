@@ -33,7 +33,7 @@ def flaws(prop: Property, run: Fields) -> Iterator[str]:
     failing = _choices(run["steps"])
     for need in run["explanation"]["needs"]:
         passing = _choices(need["passing_run"])
-        flaw_of_change = _flaw_of_fault if need["kind"] == "fault" else _flaw_of_order
+        flaw_of_change = _FLAW_OF_CHANGE.get(need["kind"], _flaw_of_order)
         try:
             flaw = flaw_of_change(need, failing, passing) or _flaw_of_run(prop, world, passing)
         except (ScheduleError, HandlerRaised) as error:
@@ -70,7 +70,8 @@ def _role(choice: Choice) -> tuple[object, ...]:
 def _flaw_of_order(need: Fields, failing: list[Choice], passing: list[Choice]) -> str | None:
     index = need["before"] - 1
     first = failing[index]
-    second = failing[need["after"] - 1] if need["after"] else Choice.parse(need["delivery"])
+    missing = need.get("delivery") or need.get("turn")
+    second = failing[need["after"] - 1] if need["after"] else Choice.parse(missing)
     if "delivery" in need and _message(second) != _message(Choice.parse(need["delivery"])):
         return "is about another message"
     if need["kind"] == "late message" and not need["sent"] < need["before"]:
@@ -88,6 +89,27 @@ def _flaw_of_order(need: Fields, failing: list[Choice], passing: list[Choice]) -
         if now > before:
             return None
     return "does not take the second step earlier"
+
+
+def _flaw_of_timeout(need: Fields, failing: list[Choice], passing: list[Choice]) -> str | None:
+    index = need["steps"][0] - 1
+    timeout = _message(failing[index])
+    if failing[index].at is None and passing[:index] != failing[:index]:
+        return "differs before the timeout"
+    before, now = ([*map(_message, steps)].count(timeout) for steps in (failing[:index], passing))
+    return "still has the timeout" if now > before else None
+
+
+def _flaw_of_wait(need: Fields, failing: list[Choice], passing: list[Choice]) -> str | None:
+    late = failing[need["steps"][0] - 1]
+    due = need["due"]
+    if passing[:due] != failing[:due]:
+        return "differs before the wait"
+    is_sooner = any(_role(step) == _role(late) and step.at < late.at for step in passing[due:])
+    return None if is_sooner else "still has the wait"
+
+
+_FLAW_OF_CHANGE = {"fault": _flaw_of_fault, "timeout": _flaw_of_timeout, "long wait": _flaw_of_wait}
 
 
 def _flaw_of_run(prop: Property, world: World, passing: list[Choice]) -> str | None:

@@ -8,7 +8,7 @@ from typing import Any
 from happysim.sandbox.intercept import patched
 from happysim.search.schedule import Run
 from happysim.spec.verdict import Broken, Verdict
-from happysim.trace.needs import Explanation, Fault, Need, Order
+from happysim.trace.needs import Explanation, Fault, Lag, LongWait, Need, Order, Ordering, Timeout
 from happysim.trace.render.explanation_text import cause_text, explanation_lines
 
 
@@ -39,7 +39,7 @@ def explanation_fields(verdict: Broken, run: Run) -> dict[str, Any]:
     }
 
 
-def _cause_fields(cause: Fault | Order, run: Run) -> dict[str, Any]:
+def _cause_fields(cause: Fault | Ordering, run: Run) -> dict[str, Any]:
     return {"text": cause_text(cause, run), "steps": list(cause.steps)}
 
 
@@ -48,6 +48,13 @@ def _need_fields(need: Need, run: Run) -> dict[str, Any]:
     fields = {"kind": "fault", **_cause_fields(cause, run)}
     if isinstance(cause, Order):
         fields |= _order_fields(cause)
+    elif isinstance(cause, Timeout):
+        fields["kind"] = "timeout"
+    elif isinstance(cause, LongWait):
+        fields |= {"kind": "long wait", "due": cause.due}
+    elif isinstance(cause, Lag):
+        fields |= {"kind": "lagging task", "turn": str(cause.turn), "due": cause.due}
+        fields |= {"before": cause.before, "after": None}
     fields["passing_run"] = [{"choice": str(step), "time_ns": step.at} for step in need.passing_run]
     return fields
 

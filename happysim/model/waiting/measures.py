@@ -1,7 +1,7 @@
 """What can grow in a node whose handlers wait, in the form in which a bound reads it.
 
 A view of such a node has `open_calls` and `waiting_in`, so the code that a hint offers needs no
-import.
+import. It also has `can_go_on`, for an invariant that a woken handler restores.
 """
 
 from __future__ import annotations
@@ -25,15 +25,38 @@ def open_calls(node: Any) -> int:
 def waiting_in(node: Any, method: str) -> Runs:
     """Return the live locals of each run of `method` that waits in `node`, as attributes."""
     runs = runs_in(node).get(method, ())
-    if not runs and not hasattr(node.__class__, method):
-        kind = node.__class__.__name__
-        raise ProtocolError(f"{node.name}.waiting_in({method!r}): {kind} has no such method")
+    if not runs:
+        _check_method(node, method, "waiting_in")
     return runs
+
+
+def can_go_on(node: Any, method: str) -> bool:
+    """Return whether a run of `method` in `node` or a part of its `gather` only lacks its turn."""
+    waiters = waiters_in(node)
+    for waiter in waiters:
+        if waiter.can_go_on and method in _methods_around(waiter, waiters):
+            return True
+    _check_method(node, method, "can_go_on")
+    return False
+
+
+def _methods_around(waiter: Waiter, waiters: Sequence[Waiter]) -> list[str]:
+    """Return the methods of `waiter`, and those that gather it."""
+    methods = [place.method for place in waiter.places]
+    if waiter.caller is not None:
+        methods += _methods_around(waiters[waiter.caller], waiters)
+    return methods
+
+
+def _check_method(node: Any, method: str, member: str) -> None:
+    if not hasattr(node.__class__, method):
+        kind = node.__class__.__name__
+        raise ProtocolError(f"{node.name}.{member}({method!r}): {kind} has no such method")
 
 
 def view_members(kind: Any) -> dict[str, Any]:
     """Return the members that views of the class `kind` gain. Its own names come first."""
-    members = {"open_calls": property(open_calls), "waiting_in": waiting_in}
+    members = {"open_calls": property(open_calls), "waiting_in": waiting_in, "can_go_on": can_go_on}
     taken = {*dir(kind), *kind.happysim_fields}
     return {name: member for name, member in members.items() if name not in taken}
 

@@ -135,6 +135,11 @@ class Waiter(NamedTuple):
         return _AWAITED[self.waits_for]
 
     @property
+    def can_go_on(self) -> bool:
+        """True if it was started, woken or cancelled, and only waits for its turn."""
+        return self.wake is not None or self.waits_for is WaitsFor.TURN
+
+    @property
     def place(self) -> Place:
         """The await at which it waits."""
         return self.places[-1]

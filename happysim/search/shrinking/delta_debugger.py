@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from itertools import accumulate, chain, takewhile
+from itertools import accumulate, takewhile
 from typing import Any
 
 from happysim.errors import NotReproduced, ProtocolError
@@ -37,7 +37,7 @@ from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.verdict import Broken
-from happysim.worlds.step_lookup import is_skipped
+from happysim.worlds.step_lookup import find, is_skipped
 from happysim.worlds.world import World
 
 # Up to this length, choices that are no longer enabled are skipped instead of replaced.
@@ -119,7 +119,7 @@ class DeltaDebugger:
         # For programs: the states that candidates have reached, and their number at the last gain.
         self.states, self.gained_at = set[object](), 0
         self.effort_at_gain = 0
-        self.reordering = 0  # the part of the effort spent on reordering
+        self.reordering = 0  # the steps of the candidates that only reorder
         self.delay_effort_left = _DELAYS_BY_ORDER
         self.delay_reduced: set[tuple[Choice, ...]] = set()
         # Whether a choice that is no longer enabled is replaced by a similar one.
@@ -351,9 +351,7 @@ class DeltaDebugger:
         """
         improved = False
         while self.reordering < _REORDERING_MAX:
-            before = self.effort
             moved = sum(self.move(here) for here in range(len(self.best.schedule)))
-            self.reordering += self.effort - before
             if not moved:
                 break
             improved = True
@@ -362,9 +360,13 @@ class DeltaDebugger:
     def move(self, here: int) -> bool:
         """Try to move the choice at `here` so that there are fewer switches between nodes."""
         for there in self.places(here):
+            if self.reordering >= _REORDERING_MAX:
+                break
             schedule = list(self.best.schedule)
             schedule.insert(there, schedule.pop(here))
-            if self.attempt(min(here, there), schedule):
+            same = min(here, there)
+            self.reordering += len(schedule) - same
+            if self.attempt(same, schedule):
                 return True
         return False
 
@@ -372,7 +374,7 @@ class DeltaDebugger:
         """Yield the positions next to other steps of its node to try for the choice at `here`.
 
         A position is skipped unless the schedule would then change from one node to another less
-        often.
+        often, and each of its steps would still be possible.
         """
         nodes = [choice.node for choice in self.best.schedule]
         if here >= len(nodes) or not nodes[here]:
@@ -391,7 +393,24 @@ class DeltaDebugger:
         earlier = (there + 1 for there in range(here - 1) if nodes[there] == node)
         later = (there for there in range(here + 1, len(nodes)) if nodes[there] == node)
         now = switches(here)
-        yield from (there for there in chain(earlier, later) if switches(there) < now)
+        choice = self.best.schedule[here]
+        for there in earlier:
+            if switches(there) < now and find(self.best.worlds[there], choice):
+                yield there
+        yield from self.reachable_without(here, [there for there in later if switches(there) < now])
+
+    def reachable_without(self, here: int, places: Sequence[int]) -> Iterator[int]:
+        """Yield the ascending `places` up to the first step that needs the choice at `here`."""
+        world = self.best.worlds[here]
+        reached = here
+        for there in places:
+            passed = self.best.schedule[reached + 1 : there + 1]
+            run = self.follow(world, passed, RunChecker())
+            if len(run.worlds) <= len(passed):
+                return
+            yield there
+            world = run.world
+            reached = there
 
     # -- one candidate ---------------------------------------------------------------------------
 

@@ -75,6 +75,28 @@ class Editor:
         """Return `plan` without each of its bursts in turn, the smallest burst last."""
         return sorted((self._delete_burst(plan, at) for at in range(len(plan))), key=len)
 
+    def without_retries(self, run: PlanRun) -> list[Plan]:
+        """Return the steps of `run` without each of its retries in turn.
+
+        A retry lasts from a timer of a call until its node waits in such a call again. The earlier
+        request then stands for the later one.
+        """
+        plans = []
+        for at, timer in enumerate(run.steps):
+            if timer.source == NOWHERE and timer.label:
+                plans += self._without_retry(run, at)
+        return plans
+
+    def _without_retry(self, run: PlanRun, at: int) -> list[Plan]:
+        timer = run.steps[at]
+        ids = set[int]()
+        for step, after in zip(run.steps[at:], run.worlds[at + 1 :], strict=False):
+            if step.node == timer.node or step.cause in ids:
+                ids.add(step.id)
+            if timer.label in self._matcher.call_timers.labels(after, timer.node).values():
+                return [_split(run.steps, ids)[1]]
+        return []
+
     def repaired(self, plan: Plan, failed: PlanRun) -> Plan | None:
         """Return `plan` with a change that may enable a step that its replay `failed` skipped.
 

@@ -5,7 +5,7 @@ at once. This search is a random walk over counterexamples: it edits the current
 `plans.py` and `edits.py`), replays the result, and moves there if the property still fails. Like
 simulated annealing at a constant temperature, it also accepts runs of equal length, and sometimes
 longer ones, to leave a local minimum. The likeliest edits are not left to luck: it first tries to
-delete each step of the best run, with the steps that it causes.
+delete each retry of a call, and each step of the best run with the steps that it causes.
 """
 
 from __future__ import annotations
@@ -140,7 +140,8 @@ class LocalSearch:
                 yield [match.choice for match in self._best.matches]
 
     def _deletions(self) -> list[Plan]:
-        return self._editor.deletions(self._best.steps)[::-1] * _SWEEPS
+        bursts = self._editor.deletions(self._best.steps)[::-1] * _SWEEPS
+        return bursts + self._editor.without_retries(self._best)
 
     def _neighbour(self, current: PlanRun, plan: Plan) -> PlanRun | None:
         """Replay `plan`, an edit of `current`, and return the result if it is a counterexample."""
@@ -228,6 +229,8 @@ class LocalSearch:
             what = choice.what
             if choice.kind is Kind.ACT:
                 what = matcher.actions.like(what, run.worlds, cause, step.node)
+            elif step.label:
+                what = matcher.call_timers.like(what, step.label, run.worlds[-1], step.node)
             same = what == choice.what
             yield step if same else step._replace(choice=replace(choice, what=what)), NOWHERE
         for _ in range(self._continuation_max):

@@ -16,6 +16,7 @@ from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.model.message_class import message_class
 from happysim.search.schedule import Run, similar_choice
 from happysim.search.shrinking.actions import Actions
+from happysim.search.shrinking.call_timers import CallTimers, is_call_timer
 from happysim.spec.run_rules import RunKind
 from happysim.step.local_step import Event
 from happysim.worlds.step_lookup import find
@@ -38,7 +39,7 @@ class Step(NamedTuple):
         choice: Gives the kind of step, its timer or action, its random draws and its crash point.
         node: The slot of the process that takes the step, or `NOWHERE` for a partition or a heal.
         source: The slot of the message's sender, or `NOWHERE` if the step has no message.
-        label: The class of the message.
+        label: The class of the message, or the label of a call's timer; see `CallTimers`.
         cause: The `id` of the step that sent the message, or enabled the action.
         rank: The message's position among those of its class that `cause` sent to `node`.
         outcome: Selects the handler's random draws, if those of `choice` are not possible.
@@ -108,6 +109,7 @@ class PlanMatcher:
         # By the process, its cell, and the kind and name of the event.
         self._events: dict[tuple[int, int, Kind, str], list[Match]] = {}
         self.actions = Actions(tables)
+        self.call_timers = CallTimers()
         # The handler calls that replays have needed, whether or not `tables` had cached them.
         self.calls: set[tuple[int, int, object]] = set()
 
@@ -149,6 +151,9 @@ class PlanMatcher:
 
     def _own(self, run: PlanRun, at: int, node: int, choice: Choice) -> Step:
         """Return a new step that takes `choice`, without a message, after `at` steps of `run`."""
+        if is_call_timer(choice):
+            label = self.call_timers.labels(run.worlds[at], node).get(choice.what, "")
+            return Step(self.new_id(), choice, node, label=label)
         is_action = choice.kind is Kind.ACT
         cause = self.actions.cause(run.worlds, at, node, choice.what) if is_action else None
         cause = NO_CAUSE if cause is None else run.steps[cause].id

@@ -4,10 +4,8 @@ In an order "A before B", A is one of the last steps of B's process, or the firs
 If B never arrives, A may also be a timer of its sender, or the step that fails.
 
 Orders are tried by their `Rank`. For example, if `Put` overtook `Delete` at a store, that is tried
-before an `Ack` that never arrived, and both before two writes that merely came in turn.
-`explain.py` lists one missing message for each link. It lists a mere race only to reach two lines,
-and not beside an overtaken message, unless that was sent at the start. A race of equal messages, or
-an ordinary latency, is only listed alone.
+before two writes that merely came in turn, and both before an `Ack` that never arrived.
+`selection.py` says which of them are listed.
 """
 
 from __future__ import annotations
@@ -24,9 +22,12 @@ from typing import NamedTuple
 from happysim.model.choice import FAULT_KINDS, Choice, Kind
 from happysim.model.clock import is_clock_start
 from happysim.model.fault_steps import Caption
+from happysim.model.timer import BEGIN, is_named
 from happysim.search.schedule import Run
-from happysim.trace.explanation.original import Original, Step
-from happysim.trace.needs import Fault, Order
+from happysim.spec.run_rules import RunKind
+from happysim.trace.explanation.original import Original, Step, delivery_of
+from happysim.trace.explanation.timeouts import is_timeout
+from happysim.trace.needs import Fault, Lag, LongWait, Order, Ordering, Timeout
 from happysim.trace.render.draws import deviates
 from happysim.trace.render.polls import is_fault
 from happysim.trace.render.program_steps import steps_of
@@ -37,6 +38,7 @@ _RIVALS_MAX = 8
 # A slow message stands out if it takes more than this many times the median latency.
 _SLOW = 2
 _NUMBER = attrgetter("number")
+_RANK = attrgetter("rank")
 
 
 class Rank(IntEnum):
@@ -44,21 +46,31 @@ class Rank(IntEnum):
 
     # A message arrives, but a later message or a timer has overtaken it, or it is slow.
     LATE = 0
-    # Such a message never arrives.
-    MISSING = 1
+    # A handler's wait times out.
+    TIMEOUT = 1
+    # A client waits long before a call, although its code does not say so.
+    LONG_WAIT = 2
+    # A task can go on, but another step comes first.
+    LAGGING = 3
+    # Two different messages arrive in turn.
+    DELIVERED = 4
+    # A message is overtaken, and never arrives.
+    MISSING = 5
     # It is missed by another process: by its sender, which waits for a reply, or by the
     # property in the last step.
-    ELSEWHERE = 2
+    ELSEWHERE = 6
     # A step comes before another that it has not overtaken.
-    EARLY = 3
-    # Equal messages of two senders arrive in turn, or a message takes an ordinary time.
-    MINOR = 4
+    EARLY = 7
+    # Equal messages of two senders arrive in turn, a message takes an ordinary time, or an action
+    # comes long after it was enabled.
+    MINOR = 8
 
 
 class Race(NamedTuple):
-    """Step `first` comes before step `second`. If they are the same, that message is slow.
+    """Step `first` comes before step `second`. If they are the same, it is slow or a timeout.
 
-    If it is `of_reply`, `first` comes before the reply to the message of `second`.
+    If it is `of_reply`, `first` comes before the reply to the message of `second`, or before the
+    messages of that task arrive.
     """
 
     rank: Rank
@@ -110,7 +122,7 @@ def races_of(original: Original, ends_at_failure: bool) -> list[Race]:
     """
     at_process: dict[str, list[Step]] = defaultdict(list)
     for step in original.steps:
-        if step.choice.kind not in (Kind.DROP, Kind.DUPLICATE, Kind.WAIT):
+        if not _is_passive(step):
             at_process[step.choice.node].append(step)
     latencies = [step.time for step in original.steps if step.choice.kind is Kind.DELIVER]
     usual = median_low(latencies or [0])
@@ -130,7 +142,55 @@ def races_of(original: Original, ends_at_failure: bool) -> list[Race]:
                 race = race._replace(of_reply=True)
             if race.rank < Rank.EARLY or not (first.is_fault or second.is_fault):
                 keyed.append((_priority(race, distance), race))
-    return [race for _, race in sorted(keyed, key=lambda pair: pair[0])]
+            if rank is Rank.EARLY and _is_delivered(first) and _is_delivered(second):
+                # One such race is listed before the missing messages, and any other after them.
+                sooner = race._replace(rank=Rank.DELIVERED)
+                keyed.append((_priority(sooner, distance), sooner))
+    races = [race for _, race in sorted(keyed, key=lambda pair: pair[0])]
+    if original.run.kind is not RunKind.SIMULATED:  # Its timers cannot be moved.
+        races += [*_timeouts(original), *_long_waits(original, usual), *_lags(original)]
+    return sorted(races, key=_RANK)
+
+
+def _timeouts(original: Original) -> list[Race]:
+    """Return the last timeouts of `original`, the last one first."""
+    steps = [step for step in reversed(original.steps) if is_timeout(step)]
+    return [Race(Rank.TIMEOUT, step, step) for step in steps[:_RIVALS_MAX]]
+
+
+def _long_waits(original: Original, usual_latency: int) -> list[Race]:
+    """Return the calls and actions that could have come much sooner, the longest wait first."""
+    long = max([_SLOW * usual_latency, *original.quickest.values()])
+    races = []
+    for step in sorted(original.steps, key=original.wait_before, reverse=True):
+        if original.wait_before(step) <= long:
+            break
+        kind = step.choice.kind
+        if kind is Kind.INVOKE or (kind is Kind.FIRE and is_named(step.choice.what, (BEGIN,))):
+            races.append(Race(Rank.LONG_WAIT, step, step))
+        elif kind is Kind.ACT:
+            races.append(Race(Rank.MINOR, step, step))
+    return races
+
+
+def _lags(original: Original) -> Iterator[Race]:
+    """Yield the races of the turns that tasks never take, each with its last rival first."""
+    for turn, last in original.missed_turns[::-1][:_RIVALS_MAX]:
+        steps = [step for step in original.steps if (turn.due or 0) < step.number <= last]
+        steps = [step for step in reversed(steps) if step.choice.node and not _is_passive(step)]
+        own = [step for step in steps[_RIVALS_MAX:] if step.choice.node == turn.choice.node]
+        for first in [*steps[:_RIVALS_MAX], *own[-1:]]:
+            yield Race(Rank.LAGGING, first, turn)
+            yield Race(Rank.LAGGING, first, turn, of_reply=True)
+
+
+def _is_delivered(step: Step) -> bool:
+    return step.choice.kind is Kind.DELIVER and not step.is_missing
+
+
+def _is_passive(step: Step) -> bool:
+    """Return whether the process that `step` names does nothing in it."""
+    return step.choice.kind in (Kind.DROP, Kind.DUPLICATE, Kind.WAIT)
 
 
 def _rivals(second: Step, steps: list[Step], original: Original) -> list[Step]:
@@ -187,6 +247,8 @@ def _rank(first: Step, second: Step, usual_latency: int) -> Rank:
         return Rank.LATE if second.time > _SLOW * usual_latency else Rank.MINOR
     if first.choice.node != second.choice.node:
         return Rank.ELSEWHERE
+    if second.is_turn and second.due is not None and second.due < first.number:
+        return Rank.LAGGING
     if second.sent is None or second.sent >= first.number:
         return Rank.EARLY
     if first.sent is not None:
@@ -205,15 +267,22 @@ def _priority(race: Race, distance: int) -> tuple[int, ...]:
     place = second.number if second.is_missing else -second.number
     if rank is Rank.MISSING:
         return rank, -first.number, place
-    if rank is Rank.EARLY:
+    if rank in (Rank.DELIVERED, Rank.EARLY):
         is_local = first.sent is None and second.sent is None
         return rank, is_local, distance, place
     return rank, place, distance
 
 
-def order_of(race: Race, original: Original) -> Order:
+def ordering_of(race: Race, original: Original) -> Ordering:
     """Return `race` in the terms of an explanation."""
     rank, first, second, of_reply = race
+    if rank is Rank.TIMEOUT:
+        return Timeout(first.number)
+    if second.due is not None and first is second:
+        sent = original.by_sender.get(first.number)
+        return LongWait(first.number, second.due, delivery_of(sent[0].choice) if sent else None)
+    if second.due is not None and second.is_missing:
+        return Lag(second.choice, second.due, first.number, of_reply)
     return Order(
         first.number,
         None if second.is_missing else second.number,

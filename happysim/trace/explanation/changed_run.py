@@ -59,6 +59,7 @@ class Baseline(Generic[_T]):
             self.turns[role_of(identity_of(state.choice))] += 1
             self.new_offers[number] = _new_offers(self.states[-1], state)
         self.states.append(state)
+        self.original.set_offers(state.offers, number)
         self.offered.update(map(role_of, state.offers))
         for flight in state.sent:
             kind, source, node, text = flight.identity

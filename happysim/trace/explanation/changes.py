@@ -1,4 +1,4 @@
-"""The changes to a counterexample: a fault is left out, or two steps swap places."""
+"""The changes to a counterexample: a fault or a timeout is left out, or steps move."""
 
 from __future__ import annotations
 
@@ -6,8 +6,9 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from happysim.model.choice import Choice, Kind
-from happysim.trace.explanation.candidates import Race
+from happysim.trace.explanation.candidates import Race, Rank
 from happysim.trace.explanation.original import Original, Step
+from happysim.trace.explanation.timeouts import awaited_messages
 from happysim.trace.needs import Fault
 
 
@@ -72,6 +73,10 @@ def without_race(race: Race, original: Original) -> list[Change]:
     There is none if the first step causes the second.
     """
     first, second = race.first, race.second
+    if race.rank is Rank.TIMEOUT:
+        return _without_timeout(first, original)
+    if first is second and second.due is not None:
+        return [_without_wait(second, original)]
     if first is second:
         return [Change(second.sent or 0, {second.number: replace(second, time=0)})]
     causes = _causes(first, second, original)
@@ -85,6 +90,35 @@ def without_race(race: Race, original: Original) -> list[Change]:
     if first.number != last or original.run.kind.has_times:
         changes.append(_back(first, moved, original))
     return [change._replace(swapped=swapped, may_delay=not race.of_reply) for change in changes]
+
+
+def _without_timeout(timeout: Step, original: Original) -> list[Change]:
+    """Return the plans without `timeout`. Its messages come in its place, or keep their own.
+
+    With times, only the first can prevent it.
+    """
+    left_out = Change(timeout.number - 1, {timeout.number: None})
+    early = set[Step]()
+    for message in awaited_messages(timeout, original):
+        causes = _causes(timeout, message, original)
+        if causes is not None:
+            early |= {*causes, *_missing_ahead(message, original), message}
+    changes = [] if original.run.kind.has_times else [left_out]
+    if early:
+        forward = _forward(timeout, [], sorted(early, key=lambda step: step.number), original)
+        changes.insert(0, forward._replace(edits=forward.edits | left_out.edits))
+    return changes
+
+
+def _without_wait(late: Step, original: Original) -> Change:
+    """Return the plan in which `late` comes at once. The later steps of its process move along."""
+    wait = original.wait_before(late)
+    edits: dict[int, Step | None] = {}
+    for step in original.steps:
+        is_own = step.choice.node == late.choice.node and step.due is not None
+        if is_own and step.number >= late.number:
+            edits[step.number] = replace(step, time=step.time - wait)
+    return Change(late.due or 0, edits)
 
 
 def _causes(first: Step, second: Step, original: Original) -> list[Step] | None:

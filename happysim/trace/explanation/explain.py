@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import dropwhile, takewhile
 from typing import Protocol
 
 from happysim.errors import HappysimError, InternalError
-from happysim.model.choice import Kind
 from happysim.sandbox.cap import CutShort
 from happysim.sandbox.watchdog import within_half_the_time
 from happysim.search.liveness.lassos import in_space
@@ -25,13 +24,14 @@ from happysim.trace.explanation.candidates import (
     Rank,
     deviations_of,
     faults_of,
-    order_of,
+    ordering_of,
     races_of,
 )
 from happysim.trace.explanation.changes import Change, without_fault, without_race
 from happysim.trace.explanation.endings import Evidence
-from happysim.trace.explanation.original import Original, UnknownMessage, identity_of
+from happysim.trace.explanation.original import Original, Step, UnknownMessage, identity_of
 from happysim.trace.explanation.searched import Limits, SearchedRuns
+from happysim.trace.explanation.selection import has_room, in_listed_order
 from happysim.trace.explanation.states import OutOfWork, Refuted
 from happysim.trace.needs import Explanation, Fault, Need, Schedule
 from happysim.worlds.world_parts import HistoryNotKept
@@ -44,10 +44,8 @@ _OVERRUN = 1.25
 _STEPS_MAX = 1_000
 # A changed run may reach a handler that never returns. It is ended after this CPU time.
 _HANG_SECONDS = 10.0
-# The most orders that are listed.
-_ORDERS_MAX = 3
-# Races without an overtaken message are only listed to reach this many needs.
-_NEEDS_MIN = 2
+# A long run has many races of delivered messages. They leave this much work to the missing ones.
+_WORK_FOR_MISSING = WORK_MAX // 2
 # Validating a step of a passing run, in cached steps.
 _VALIDATION_COST = 3
 
@@ -156,6 +154,10 @@ class _Trials:
         self._validation_work = 0
         self._is_cut_short = False
 
+    @property
+    def _work(self) -> int:
+        return self._runs.work + self._validation_work
+
     def explanation(self, tries_orders: bool) -> Explanation:
         original = self._original
         faults = faults_of(original.run)
@@ -167,24 +169,39 @@ class _Trials:
         needed = {need.cause for need in needs}
         others = tuple(fault for fault in faults if fault not in needed)
         races = self._needed_races(len(needs) + len(self._lies)) if tries_orders else {}
-        for race in sorted(races, key=_place_in_list):
-            needs.append(Need(order_of(race, original), races[race]))
+        for race in in_listed_order(races):
+            needs.append(Need(ordering_of(race, original), races[race]))
         return Explanation(tuple(needs), others, True, self._is_cut_short)
 
     def _needed_races(self, faults: int) -> dict[Race, Schedule]:
         """Return the races to list after so many `faults`, each with its passing run."""
         needed: dict[Race, Schedule] = {}
+        tried = set[tuple[Step, Step, bool]]()
         for race in races_of(self._original, _ends_at_failure(self._verdict)):
-            if self._is_cut_short or not _has_room(race.rank, faults, needed):
+            if self._is_cut_short:
                 break
-            if any(_repeats(race, known) for known in needed):
+            key = race.first, race.second, race.of_reply
+            if key in tried or not has_room(race, faults, needed) or self._must_save_work(race):
                 continue
+            tried.add(key)
             passing_run = self._passing_run(without_race(race, self._original))
-            if passing_run is not None:
+            if passing_run is None:
+                if race.is_at_sender and not race.of_reply:
+                    needed |= self._needed_reply(race._replace(of_reply=True))
+            elif race.rank is not Rank.TIMEOUT or not self._times_out(race.first, passing_run):
                 needed[race] = passing_run
-            elif race.is_at_sender and not race.of_reply:
-                needed |= self._needed_reply(race._replace(of_reply=True))
         return needed
+
+    def _must_save_work(self, race: Race) -> bool:
+        """Return whether `race` has to wait until the missing messages have been tried."""
+        is_scarce = self._work > WORK_MAX - _WORK_FOR_MISSING
+        return is_scarce and race.rank is Rank.DELIVERED and bool(self._original.missing)
+
+    def _times_out(self, timeout: Step, schedule: Schedule) -> bool:
+        """Return whether `schedule` has only put off `timeout`, because nothing ends its wait."""
+        earlier = self._original.run.schedule[: timeout.number - 1]
+        count = [*map(identity_of, earlier)].count(timeout.identity)
+        return [*map(identity_of, schedule)].count(timeout.identity) > count
 
     def _needed_reply(self, race: Race) -> dict[Race, Schedule]:
         """Return `race` with its passing run, if a reply to its message makes the run pass."""
@@ -201,7 +218,7 @@ class _Trials:
         """Return one of the nearest runs for `changes`, if there is any and all of them pass."""
         if not changes:
             return None
-        self._is_cut_short |= self._runs.work + self._validation_work >= WORK_MAX
+        self._is_cut_short |= self._work >= WORK_MAX
         if self._is_cut_short:
             return None
         try:
@@ -235,35 +252,8 @@ class _Trials:
         )
 
 
-def _has_room(rank: Rank, faults: int, listed: Collection[Race]) -> bool:
-    """Return whether a race of `rank` may follow so many `faults` and the races `listed`."""
-    if rank <= Rank.MISSING:
-        return len(listed) < _ORDERS_MAX
-    # A message of the start is overtaken in any run in which its sender is not the first to act.
-    if any(race.rank is Rank.LATE and race.second.sent != 0 for race in listed):
-        return False
-    return faults + len(listed) < (1 if rank is Rank.MINOR else _NEEDS_MIN)
-
-
 def _ends_at_failure(verdict: Broken) -> bool:
     """Return whether the last step of `verdict` violates its property, and not what follows it."""
     prop = verdict.of
     looks_ahead = prop.sort in (Sort.QUIESCENT, Sort.EVENTUALLY) or recoveries_in(prop)
     return verdict.cycle is None and not looks_ahead
-
-
-def _repeats(race: Race, known: Race) -> bool:
-    """Return whether `race` would add little to `known`. Two messages may be late for one step."""
-    if race.rank is Rank.MISSING and known.rank is Rank.MISSING:
-        return race.second.link == known.second.link or race.first is known.first
-    return race.second is known.second or (race.first is known.first and race.rank is not Rank.LATE)
-
-
-def _place_in_list(race: Race) -> tuple[int, int]:
-    """Sort a race by the message with which its line begins: the last delivered one is first."""
-    rank, first, second, _ = race
-    if second.is_missing and (second.sent or 0) < first.number:
-        return 1, second.number
-    if rank is Rank.LATE:
-        return 0, -second.number
-    return (0 if first.choice.kind is Kind.DELIVER else 2), -first.number

@@ -10,6 +10,7 @@ from happysim.model.foreign import Foreign
 from happysim.model.message_class import message_class
 from happysim.model.tcp.connections import Status
 from happysim.model.tcp.notices import is_notice
+from happysim.trace.render.dict_messages import short_dict_name
 from happysim.worlds.schedule_steps import schedule_step
 from happysim.worlds.world import World
 
@@ -36,5 +37,5 @@ def connection_losses(before: World, choice: Choice, after: World) -> Iterator[s
 
 
 def _name_of(text: str) -> str:
-    name = message_class(text)
+    name = short_dict_name(text) or message_class(text)
     return "raw data" if name in (Foreign.__name__, "tuple") else name

@@ -13,7 +13,8 @@ from happysim.model.clock import is_clock_start
 from happysim.model.message_class import message_class, unwrapped
 from happysim.model.waiting.text import is_answer_name
 from happysim.search.schedule import Run
-from happysim.trace.needs import Explanation, Fault, Order
+from happysim.trace.needs import Explanation, Fault, Lag, LongWait, Order, Ordering, Timeout
+from happysim.trace.render.dict_messages import dict_name
 from happysim.trace.render.program_captions import program_caption
 from happysim.trace.render.timed_facts import seconds
 from happysim.trace.render.waiting_handlers import timers_of_waits
@@ -35,7 +36,7 @@ def explanation_lines(explanation: Explanation, run: Run) -> list[str]:
     if explanation.needs:
         lines.append("this run needs:")
         lines += _fault_lines(faults, run)
-        lines += [f"  {_order_text(order, run)}" for order in explanation.orders]
+        lines += [f"  {cause_text(cause, run)}" for cause in explanation.orderings]
     if explanation.other_faults or run.start_crashes:
         lines.append("its other faults:" if faults else "the faults of this run:")
         lines += [f"  {crash} (0)" for crash in run.start_crashes]
@@ -54,16 +55,26 @@ def _has_messages(run: Run) -> bool:
 
 def named_steps(explanation: Explanation, run: Run) -> set[int]:
     """Return the steps that the lines of the needs name, which the diagram and the page mark."""
-    named = {number for order in explanation.orders for number in order.steps}
+    named = {number for cause in explanation.orderings for number in cause.steps}
     for faults in _first_and_last(_fault_groups(explanation.needed_faults, run), _LINES_MAX):
         for fault in _first_and_last(faults, _LIKE_FAULTS_MAX):
             named |= {fault.steps[0], fault.steps[-1]}
     return named
 
 
-def cause_text(cause: Fault | Order, run: Run) -> str:
+def cause_text(cause: Fault | Ordering, run: Run) -> str:
     """Return the words for `cause` that follow "this run needs"."""
-    return _fault_text([cause], run) if isinstance(cause, Fault) else _order_text(cause, run)
+    match cause:
+        case Fault():
+            return _fault_text([cause], run)
+        case Timeout():
+            return f"{_step_name(cause.step, run)} at {run.schedule[cause.step - 1].node}"
+        case LongWait():
+            return _wait_text(cause, run)
+        case Lag():
+            return _lag_text(cause, run)
+        case Order():
+            return _order_text(cause, run)
 
 
 def _first_and_last(items: Sequence[_T], count: int) -> list[_T]:
@@ -125,6 +136,26 @@ def _fault_name(number: int, run: Run) -> str:
     return clip(unescaped(str(bare)), _FAULT_MAX, "...")
 
 
+def _wait_text(wait: LongWait, run: Run) -> str:
+    choice = run.schedule[wait.step - 1]
+    due_at = run.schedule[wait.due - 1].at if wait.due else 0
+    step = _step_name(wait.step, run)
+    if wait.request is not None and choice.kind is not Kind.ACT:
+        step = f"it calls {_name(wait.request)} ({wait.step})"
+    return f"{choice.node} to wait {seconds((choice.at or 0) - (due_at or 0))} before {step}"
+
+
+def _lag_text(lag: Lag, run: Run) -> str:
+    node = lag.turn.node
+    timer = timers_of_waits(run.worlds[lag.due], node).get(lag.turn.what)
+    turn = _name(lag.turn) if timer is None else f"the {timer.name}"
+    verb = "take effect" if lag.of_messages else "come"
+    process = run.schedule[lag.before - 1].node
+    place = "" if process == node else f" at {process}"
+    before = _step_name(lag.before, run)
+    return f"{turn} (due at {node} since {lag.due}) not to {verb} before {before}{place}"
+
+
 def _order_text(order: Order, run: Run) -> str:
     choice = run.schedule[order.first - 1]
     first = _step_name(order.first, run)
@@ -177,6 +208,8 @@ def _name(choice: Choice) -> str:
     """Return a word or two for the message, timer or action of `choice`."""
     if not choice.source and choice.kind not in (Kind.FIRE, Kind.ACT):
         return "its call" if choice.kind is Kind.INVOKE else f"its {choice.kind.value}"
+    if choice.source and (name := dict_name(choice.what)):
+        return clip(unescaped(name), _FAULT_MAX, "...")
     name = message_class(choice.what)
     if name in ("Foreign", "tuple") or not name[:1].isalpha():  # Only its value describes it.
         name = unwrapped(choice.what)

@@ -22,6 +22,7 @@ from happysim.search.timing.validation import CheckedRun, Trip
 from happysim.spec.property import PropertyError
 from happysim.spec.run_rules import TIMED
 from happysim.trace.message_origins import known_senders
+from happysim.trace.render.dict_messages import short_dict_name
 
 _FLOAT = re.compile(r"(?<![\w.])\d+\.\d+(?![\w.])")
 # A delay is long, and a message that has not arrived is missing, from these parts of the run on.
@@ -156,8 +157,7 @@ class TimedFacts:
 
     def _class_of(self, trip: Trip) -> str:
         text = trip.content.text
-        name = message_class(text)
-        return "a dict" if name.startswith("{") else name
+        return short_dict_name(text) or message_class(text)
 
     def _is_notice(self, trip: Trip) -> bool:
         return self._run.world.tables.tracks_connections and self._class_of(trip) in NOTICE_NAMES

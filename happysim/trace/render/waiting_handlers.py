@@ -224,8 +224,9 @@ def waits_text(world: World, name: str) -> str:
 def still_waiting_lines(run: Run, ending: str) -> list[str]:
     """List the handlers that wait at the end of `run`, with their source lines and live locals.
 
-    The list is empty unless the run fails; a witness has the `ending` "reached". Nodes that take no
-    part in it are left out, unless it fails because nothing more happens.
+    Those that only wait for their turn come first, under a heading of their own. The list is empty
+    unless the run fails; a witness has the `ending` "reached". Nodes that take no part in it are
+    left out, unless it fails because nothing more happens.
     """
     has_raised = len(run.worlds) == len(run.schedule)
     if not has_raised and (run.wrong is None or ending == "reached"):
@@ -234,7 +235,8 @@ def still_waiting_lines(run: Run, ending: str) -> list[str]:
     is_stuck = _is_stuck(run)
     # A step that raises leaves no state, and its node has moved on from the one before.
     raiser = run.schedule[-1].node if has_raised else None
-    entries: Counter[tuple[str, str, str, str]] = Counter()
+    ready: Counter[tuple[str, str, str, str]] = Counter()
+    blocked: Counter[tuple[str, str, str, str]] = Counter()
     for name in run.world.tables.names:
         if name == raiser or not (is_stuck or name in involved):
             continue
@@ -243,8 +245,35 @@ def still_waiting_lines(run: Run, ending: str) -> list[str]:
             if runs_a_method(waiter, waiters):
                 source = source_line(waiter.place.file, waiter.place.line).strip()
                 details = ", ".join(_details(index, waiters, names_callee=is_stuck))
+                is_ready = any(own.can_go_on for own in [waiter, *_bare_parts(index, waiters)])
+                entries = ready if is_ready else blocked
                 entries[name, _title(waiter), source, details] += 1
-    return ["still waiting:", *_table(entries)] if entries else []
+    lines = []
+    if ready:
+        lines += ["can go on, but has not had its turn:", *_table(ready)]
+        lines += [] if has_raised else _advice(run)
+    if blocked:
+        lines += ["still waiting:", *_table(blocked)]
+    return lines
+
+
+def _advice(run: Run) -> list[str]:
+    """Say how an invariant can accept the last state of `run`, if its last step has woken one."""
+    prop = run.judged
+    if prop is None or prop.sort is not Sort.ALWAYS or not run.schedule:
+        return []
+    name = run.schedule[-1].node
+    known = {waiter.wake for waiter in _waiters_in(run.worlds[-2], name)}
+    for waiter in _waiters_in(run.world, name):
+        if waiter.wake is not None and waiter.wake not in known:
+            test = f"world[{name!r}].can_go_on({waiter.method!r})"
+            return [f"  if that turn restores the invariant, accept a state in which {test}"]
+    return []
+
+
+def _bare_parts(index: int, waiters: Sequence[Waiter]) -> list[Waiter]:
+    """Return the parts of the `gather` of waiter `index` that are only a call or a wait."""
+    return [part for part in waiters if part.caller == index and not runs_a_method(part, waiters)]
 
 
 def _is_stuck(run: Run) -> bool:
@@ -279,6 +308,8 @@ def _details(index: int, waiters: Sequence[Waiter], names_callee: bool) -> Itera
     The callee of a single call is left out, unless it `names_callee`.
     """
     waiter = waiters[index]
+    if waiter.is_cancelled:
+        yield "cancelled"
     values = ((name, unescaped(text)) for _, name, text in _locals(waiter))
     texts = (f"{name} = {clip(text, _LOCAL_MAX, '...')}" for name, text in values)
     yield from dict.fromkeys(texts)
@@ -286,7 +317,6 @@ def _details(index: int, waiters: Sequence[Waiter], names_callee: bool) -> Itera
         yield f"called by {waiter.sender}"
     for lock in waiter.holds:
         yield f"holds the lock {lock!r}" if lock != "" else "holds the lock"
-    parts = [part for part in waiters if part.caller == index and not runs_a_method(part, waiters)]
-    for part in parts if waiter.waits_for is WaitsFor.GATHER else [waiter]:
+    for part in _bare_parts(index, waiters) if waiter.waits_for is WaitsFor.GATHER else [waiter]:
         if part.call is not None and (names_callee or waiter.waits_for is not WaitsFor.CALL):
             yield f"no answer to {part.call.request} from {' or '.join(part.call.missing)}"

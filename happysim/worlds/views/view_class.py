@@ -43,6 +43,8 @@ class NodeView(_View):
     - If its handlers wait, it has `open_calls` and `waiting_in(method)`, for use in a bound. The
       first counts its calls that may still be answered. The second returns an object for each run
       of that method that waits, whose attributes are the locals that it still needs.
+      `can_go_on(method)` is true if such a run was started, woken or cancelled, and only needs its
+      turn.
     - Assignment and `del` raise `AttributeError`.
     - In a search, each read of a mutable field returns a fresh copy. In a simulation it returns the
       field itself, which you must not change.

@@ -35,7 +35,7 @@ from happysim.invariants import converges
 from happysim.networks import Link, Network, uniform_latency
 from happysim.search.verdict_run import run_of
 from happysim.spec.run_rules import RunKind
-from happysim.trace.explanation import explain
+from happysim.trace.explanation import selection
 from tests.support.tables import slow_case
 from tests.trace.explanation import races
 from tests.trace.explanation.test_needs import NEEDS, NOTHING, lines_of
@@ -427,7 +427,7 @@ def long_run(beats, timing):
 
 @pytest.mark.parametrize("timing", [None, slow_case(Timing(latency=(0, 2)), id="timed")])
 def test_a_run_of_800_steps_is_explained(timing, monkeypatch):
-    monkeypatch.setattr(explain, "_ORDERS_MAX", 1)
+    monkeypatch.setattr(selection, "_ORDERS_MAX", 1)
     verdict = long_run(400, timing)
-    [order] = explanation_of(verdict, run_of(verdict)).orders
+    [order] = explanation_of(verdict, run_of(verdict)).orderings
     assert (order.first, order.second) == (799, 800)
