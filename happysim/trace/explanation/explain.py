@@ -180,6 +180,9 @@ class _Trials:
         for race in races_of(self._original, _ends_at_failure(self._verdict)):
             if self._is_cut_short:
                 break
+            sooner = race._replace(rank=Rank.DELIVERED)
+            if race.rank is Rank.EARLY and sooner in needed:  # From here on, it takes up room.
+                needed[race] = needed.pop(sooner)
             key = race.first, race.second, race.of_reply
             if key in tried or not has_room(race, faults, needed) or self._must_save_work(race):
                 continue

@@ -7,7 +7,8 @@ It has at most three orders of messages and timers:
   others. A message that was sent at the start does not count, because it is overtaken in any run in
   which its sender is not the first to act.
 - There is one missing message for each link.
-- Any other race is listed only to reach two lines, and a minor one only alone.
+- Any other race is listed only to reach two lines, and a minor one only alone. The race of
+  delivered messages does not displace one that is a likelier cause, such as that of a timer.
 
 Timeouts, long waits and lagging tasks have lines of their own, so that no order displaces them.
 """
@@ -45,11 +46,9 @@ def has_room(race: Race, faults: int, listed: Collection[Race]) -> bool:
     delivered = sum(known.rank is Rank.DELIVERED for known in orders)
     if rank is Rank.DELIVERED:
         return not delivered
-    if rank is Rank.ELSEWHERE:
-        return faults + len(orders) - delivered < _NEEDS_MIN
-    if rank is Rank.EARLY:
-        return faults + len(orders) < _NEEDS_MIN
-    return not faults and not listed
+    if rank is Rank.MINOR:
+        return not faults and not listed
+    return faults + len(orders) - delivered < _NEEDS_MIN
 
 
 def _repeats(race: Race, known: Race) -> bool:
@@ -59,7 +58,7 @@ def _repeats(race: Race, known: Race) -> bool:
     if known.rank is Rank.TIMEOUT:
         # The message that a timeout has overtaken says more, and then takes its line.
         return race.first is known.first and race.rank > Rank.MISSING
-    if known.rank is Rank.DELIVERED and race.rank is Rank.MISSING:
+    if known.rank is Rank.DELIVERED:
         return False
     return race.second is known.second or (race.first is known.first and race.rank is not Rank.LATE)
 

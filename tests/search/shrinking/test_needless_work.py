@@ -31,7 +31,7 @@ class Writer(Node):
                 break
             except TimeoutError:
                 await host.sleep(1)
-        for _ in range(4):
+        for _ in range(9):
             with suppress(TimeoutError):
                 await host.call("store", Store.write(), timeout=1)
                 await host.until(lambda: False)
@@ -53,13 +53,13 @@ def steps_of(beginnings):
 
 RETRY = ["fire a timeout", "fire a sleep"]
 OPEN = ["deliver a -> store open", "deliver store -> a"]
-WRITES = ["deliver a -> store write", "fire a timeout"] * 3 + ["deliver a -> store write"]
+WRITES = ["deliver a -> store write", "fire a timeout"] * 8 + ["deliver a -> store write"]
 
 
 def test_a_retry_that_changes_nothing_is_dropped():
-    prop = always(writer)(lambda world: world["store"].writes < 4)
+    prop = always(writer)(lambda world: world["store"].writes < 9)
     verdict = check(prop, by=replay(steps_of(RETRY * 2 + OPEN + WRITES)))
-    assert len(shrink(verdict, prove_worlds=1).schedule) == len(OPEN + WRITES)
+    assert len(shrink(verdict, prove_worlds=1, quick=True).schedule) == len(OPEN + WRITES)
 
 
 def test_a_retry_that_matters_is_kept():
