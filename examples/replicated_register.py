@@ -37,6 +37,7 @@ linearizability_with_bug: Broken (in 12 steps, shortest)
   The state is then 'x'. Real-time order allows these calls next:
     reader[1] Read() -> None: expected 'x', got None; no concurrent call explains this
 this run needs:
+  put from writer (2) to reach a before get from reader (4)
   put (sent by writer at 1) not to reach b before get from reader (9)
   put (sent by writer at 1) not to reach c before get from reader (10)
 
