@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from itertools import accumulate, takewhile
+from itertools import accumulate, chain, takewhile
 from typing import Any
 
 from happysim.errors import NotReproduced, ProtocolError
@@ -359,7 +359,7 @@ class DeltaDebugger:
 
     def move(self, here: int) -> bool:
         """Try to move the choice at `here` so that there are fewer switches between nodes."""
-        for there in self.places(here):
+        for there in self.possible_places(here):
             if self.reordering >= _REORDERING_MAX:
                 break
             schedule = list(self.best.schedule)
@@ -374,7 +374,7 @@ class DeltaDebugger:
         """Yield the positions next to other steps of its node to try for the choice at `here`.
 
         A position is skipped unless the schedule would then change from one node to another less
-        often, and each of its steps would still be possible.
+        often.
         """
         nodes = [choice.node for choice in self.best.schedule]
         if here >= len(nodes) or not nodes[here]:
@@ -393,19 +393,21 @@ class DeltaDebugger:
         earlier = (there + 1 for there in range(here - 1) if nodes[there] == node)
         later = (there for there in range(here + 1, len(nodes)) if nodes[there] == node)
         now = switches(here)
-        choice = self.best.schedule[here]
-        for there in earlier:
-            if switches(there) < now and find(self.best.worlds[there], choice):
-                yield there
-        yield from self.reachable_without(here, [there for there in later if switches(there) < now])
+        yield from (there for there in chain(earlier, later) if switches(there) < now)
 
-    def reachable_without(self, here: int, places: Sequence[int]) -> Iterator[int]:
-        """Yield the ascending `places` up to the first step that needs the choice at `here`."""
-        world = self.best.worlds[here]
+    def possible_places(self, here: int) -> Iterator[int]:
+        """Yield those `places` of the choice at `here` that disable no step."""
+        best = self.best
+        # The state after the steps up to `reached`, without that choice.
+        world = None
         reached = here
-        for there in places:
-            passed = self.best.schedule[reached + 1 : there + 1]
-            run = self.follow(world, passed, RunChecker())
+        for there in self.places(here):
+            if there < here:
+                if find(best.worlds[there], best.schedule[here]):
+                    yield there
+                continue
+            passed = best.schedule[reached + 1 : there + 1]
+            run = self.follow(best.worlds[here] if world is None else world, passed, RunChecker())
             if len(run.worlds) <= len(passed):
                 return
             yield there

@@ -76,7 +76,7 @@ def without_race(race: Race, original: Original) -> list[Change]:
     if race.rank is Rank.TIMEOUT:
         return _without_timeout(first, original)
     if first is second and second.due is not None:
-        return [_without_wait(second, original)]
+        return _without_wait(second, original)
     if first is second:
         return [Change(second.sent or 0, {second.number: replace(second, time=0)})]
     causes = _causes(first, second, original)
@@ -110,15 +110,22 @@ def _without_timeout(timeout: Step, original: Original) -> list[Change]:
     return changes
 
 
-def _without_wait(late: Step, original: Original) -> Change:
-    """Return the plan in which `late` comes at once. The later steps of its process move along."""
+def _without_wait(late: Step, original: Original) -> list[Change]:
+    """Return the plans in which `late` comes at once, and later steps move along.
+
+    In one, only those of its process do. In the other all do, or the wait would be blamed for
+    having met a crash or another client that could have come sooner too.
+    """
     wait = original.wait_before(late)
-    edits: dict[int, Step | None] = {}
-    for step in original.steps:
-        is_own = step.choice.node == late.choice.node and step.due is not None
-        if is_own and step.number >= late.number:
+    later = [step for step in original.steps if step.number >= late.number and step.sent is None]
+    own = [step for step in later if step.choice.node == late.choice.node and not step.is_fault]
+    changes = []
+    for steps in [own] if own == later else [own, later]:
+        edits: dict[int, Step | None] = {}
+        for step in steps:
             edits[step.number] = replace(step, time=step.time - wait)
-    return Change(late.due or 0, edits)
+        changes.append(Change(late.due or 0, edits))
+    return changes
 
 
 def _causes(first: Step, second: Step, original: Original) -> list[Step] | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import replace
 
 import pytest
 
@@ -178,6 +179,31 @@ def test_a_timeout_is_not_named_if_the_request_is_lost():
 def test_a_timeout_is_named_under_a_timing():
     prop = always(writer(timing=Timing(latency=(0, 6), loses=False)))(never_gives_up)
     assert any("the timeout of write" in line for line in lines_of(shrink(check(prop, workers=1))))
+
+
+def test_a_wait_is_not_named_if_a_crash_could_come_sooner_too():
+    class Lazy(Table):
+        is_dirty: bool = durable(False)
+
+        @remote
+        def touch(self, host):
+            self.is_dirty = True
+            host.set_timer("flush", seconds=1)
+
+        @on.timer("flush")
+        def flush(self, host):
+            self.is_dirty = False
+
+    def cluster():
+        timing = Timing(latency=(0, 0.5))
+        return World.of(Lazy("table"), User("user"), faults=Faults(crashes=1), timing=timing)
+
+    def survives(world):
+        return world["table"].is_up or not world["table"].is_dirty
+
+    verdict = shrink(check(always(cluster)(survives), workers=1))
+    late = tuple(replace(step, at=step.at + 20 * 10**9) for step in verdict.schedule)
+    assert not any(" to wait " in line for line in lines_of(replace(verdict, schedule=late)))
 
 
 class Patient(Node):
