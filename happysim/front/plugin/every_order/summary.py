@@ -114,12 +114,12 @@ def record(item: pytest.Item, result: Result, outcome: Outcome | None = None) ->
 def summary(reports: Iterable[Any], config: pytest.Config) -> Iterator[str]:
     """Yield the summary lines for `every_order`, from pytest's `reports` of the test calls.
 
-    Without -v they are only about tests that were not checked, because the totals count the others.
+    Without -v, marked tests that pass get none, because the totals count them.
     """
     said = {report.nodeid: dict(report.user_properties) for report in reports}
     counts = Counter(each.get(MARK) for each in said.values())
     is_verbose = reporter_of(config).is_verbose
-    if is_verbose or counts[Extent.UNSUPPORTED.value] or counts[Extent.NOT_CHECKED.value]:
+    if is_verbose or config.getoption("every_order") or counts[Extent.UNSUPPORTED.value]:
         parts = [f"{counts[each.value]} {each.value}" for each in _ALWAYS_COUNTED]
         parts += [f"{counts[e.value]} {words}" for e, words in _COUNTED.items() if counts[e.value]]
         yield f"every order: {', '.join(parts)}"
