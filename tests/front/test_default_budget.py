@@ -166,7 +166,7 @@ def test_a_sample_gets_one_line_and_json_has_the_rest(checked):
     budget = result["details"]["budget"]
     line = f"proved while {budget['proved_while']}; no proof, because {budget['no_proof']}"
     assert text.endswith(f" s {line}; -v has a bound for within= 1 sampled, no violation")
-    assert "@bounded(within=" in budget["hint"]
+    assert "bounded(within=" in budget["hint"]
     assert budget["hint"] in result["verdict"]["notes"]
     assert budget["hint"] in checked(f"prop = {STYLES['nodes']}", "--budget", "0.1", "-v")[0]
 
@@ -301,7 +301,7 @@ def test_a_proof_that_cannot_end_is_inconclusive(checked, declared, options, ask
     model = f"prop = always(bounded({declared})(beating))(fine)"
     text, (result,) = checked(model, "--budget", "0.1", *options)
     assert (result["status"], result["details"]["stopped"]) == ("inconclusive", "budget")
-    bound = "all(each.heard <= " if declared else "for a verdict of Holds, write @bounded(within="
+    bound = "all(each.heard <= " if declared else "for a verdict of Holds, write bounded(within="
     assert bound in text
     assert "in_flight" not in text
 
@@ -415,7 +415,7 @@ def test_verbose_pytest_says_why_each_sample_has_no_proof(pytester, option):
     said = " ".join(result.stdout.str().split())
     assert "proved while every `heard` of Follower is at most " in said
     assert "no proof, because `heard` of Follower keeps growing" in said
-    assert "hint: for a verdict of Holds, write @bounded(within=" in said
+    assert "hint: for a verdict of Holds, write bounded(within=" in said
     assert "finite but too large; for a proof, use fewer nodes, faults or operations" in said
 
 

@@ -83,7 +83,7 @@ def test_a_bound_without_a_handler_names_it_and_is_not_offered():
 
 def test_a_timeout_in_ticks_is_admitted_at_once_and_alone():
     verdict = after_bounds(always(members, ticks=10)(is_up), 2)
-    assert bounded_proof_of(verdict).text == "every `term` is at most 1"
+    assert bounded_proof_of(verdict).text.startswith("every `term` is at most 1, but")
 
 
 def test_a_bound_is_offered_once_it_has_a_second_leader():
@@ -104,7 +104,7 @@ class Register(Node):
 
 def test_a_written_value_is_not_cut():
     verdict = after_bounds(always(lambda: World.of(Register("a")))(is_up), 2)
-    assert bounded_proof_of(verdict).text == "every `version` is at most 1"
+    assert bounded_proof_of(verdict).text.startswith("every `version` is at most 1, but")
 
 
 class Counters(Node):
@@ -180,7 +180,7 @@ def test_a_bound_that_cuts_a_finite_field_says_so_and_has_no_hint(kind, reached)
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", [Counters, Queue])
 def test_a_bound_that_cuts_only_endless_fields_has_a_hint(kind):
-    assert proved_bound_in(report_after_bounds(always(lambda: World.of(kind("a")))(is_up), 1))
+    assert proved_bound_in(report_after_bounds(always(lambda: World.of(kind("a")))(is_up), 3))
 
 
 def test_a_bound_has_a_hint_once_it_has_all_of_a_finite_field():
