@@ -292,10 +292,10 @@ def ends(world):
 """,
     ),
     "bound": Case(
-        r"write (@bounded\(within=.*?\)) above",
+        r"write (bounded\(within=.*?\)) at the end",
         COUNTS_IN_A_FIELD,
         COUNTS_IN_A_LOCAL,
-        BOUNDED,
+        BOUNDED.replace("#ADVICE", "") + "#ADVICE\n",
     ),
     "sample": Case(
         r"add (unknown_passes=True) to",

@@ -229,7 +229,7 @@ def test_a_search_that_is_on_course_to_end_stops_at_its_budget(checked):
     # Only the breadth-first search can prove a property that reads the fault budgets.
     condition = "lambda world: counted(world) and not any(world.faults_left.values())"
     model = f"prop = always(counters, count=7, most=6, network=ordered())({condition})"
-    text, (result,) = checked(model, "--budget", "0.3")
+    text, (result,) = checked(model, "--budget", "0.3", "-v")
     assert result["details"]["budget"]["work"] < 330_000
     assert "--budget=none lets it finish" in text
     _, (result,) = checked(model, "--budget", "none")

@@ -73,7 +73,8 @@ def test_a_critical_section_without_a_wait_is_a_doubt(holds):
     (doubt,) = verdict(Quick("b")).doubts
     assert doubt.waiver == "skipped:Quick.on_start"
     assert verdict(Quick("b"), allows=[doubt.waiver]).holds
-    assert verdict(Hesitant("b")).holds
+    (doubt,) = verdict(Hesitant("b")).doubts
+    assert doubt.waiver == "skipped:Hesitant.on_start"
 
 
 class WithToken(Patient):

@@ -228,9 +228,10 @@ class LateDial(Node):
 @one_kernel
 def test_an_exception_that_only_a_run_finds_ends_the_search_too():
     prop = always(lambda: World.of(*map(LateDial, "abcdefgh")))(lambda world: True)
-    report = explore(prop.scenario, prop, by=DEFAULT, budget=Budget(1))
+    budget = Budget(1)
+    report = explore(prop.scenario, prop, by=DEFAULT, budget=budget)
     assert exception_in(report) is not None
-    assert report.worlds < 50_000
+    assert budget.used < 0.1
 
 
 @pytest.mark.parametrize("by", [bfs(), uniform(runs=200), guided(runs=200)], ids=str)
