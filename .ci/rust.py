@@ -54,10 +54,10 @@ def _unformatted(files: list[str]) -> list[str]:
     for file in files:
         # From standard input, because rustfmt would otherwise follow `mod` into exempt files.
         text = (CRATE / file).read_bytes()
-        command = ["rustfmt", "--edition", "2021"]
+        command = ["rustfmt", "--edition", "2024"]
         done = subprocess.run(command, cwd=CRATE, input=text, stdout=subprocess.PIPE, check=True)
         if done.stdout != text:
-            problems.append(f"{CRATE / file} is not formatted; run `rustfmt --edition 2021` on it")
+            problems.append(f"{CRATE / file} is not formatted; run `rustfmt --edition 2024` on it")
     return problems
 
 

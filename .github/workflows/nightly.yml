@@ -39,7 +39,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - run: make fuzz FUZZ="--minutes 30 --processes 4"
       - run: make fuzz FUZZ="--profile finite --minutes 10 --processes 4"
       - if: always()

@@ -49,7 +49,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - run: python -m pip install build
       - run: python -m build --sdist
       - run: python -m pip install dist/*.tar.gz cloudpickle pytest-xdist

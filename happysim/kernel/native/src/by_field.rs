@@ -13,9 +13,9 @@ use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
 use crate::judge::{DONE, OUTSIDE};
-use batch::{hash_of, is_packed, Batch, Guess};
+use batch::{Batch, Guess, hash_of, is_packed};
 use element_cache::ElementCache;
-use interner::{out_of_memory, pack, put, Interner, Varints};
+use interner::{Interner, Varints, out_of_memory, pack, put};
 use trees::Trees;
 
 const NO_PARENT: u32 = u32::MAX;
@@ -148,11 +148,7 @@ impl FieldKernel {
 
 impl FieldKernel {
     fn waiting(&self) -> usize {
-        if self.depth_first {
-            self.stack.len()
-        } else {
-            self.states.count() - self.cursor
-        }
+        if self.depth_first { self.stack.len() } else { self.states.count() - self.cursor }
     }
 
     /// Takes the index and the depth of the next waiting state.

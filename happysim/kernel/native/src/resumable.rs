@@ -12,7 +12,7 @@ use crate::orbits::Orbits;
 use crate::parents::Parents;
 use crate::search::Search;
 use crate::tables::{Exports, Tables};
-use crate::{drive, layout_of, plan_of, refusal, Paths, Worlds};
+use crate::{Paths, Worlds, drive, layout_of, plan_of, refusal};
 
 /// Everything that a search keeps between two calls.
 struct State {

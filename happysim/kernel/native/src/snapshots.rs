@@ -247,11 +247,7 @@ impl<'py> Making<'_, 'py> {
                 let class = class()?;
                 let items = tree.iter().skip(2).map(|part| self.make(part)).collect::<PyResult<Vec<_>>>()?;
                 let items = PyTuple::new(py, items)?.into_any();
-                if class.is(items.get_type()) {
-                    items
-                } else {
-                    new_tuple.bind(py).call1((class, items))?
-                }
+                if class.is(items.get_type()) { items } else { new_tuple.bind(py).call1((class, items))? }
             }
             "list" => {
                 let made = PyList::empty(py);

@@ -18,8 +18,8 @@ use pyo3::types::PyTuple;
 use boxes::{Boxes, Start, StateBox};
 use combinations::Combinations;
 use cover::Cover;
-use interning::{grow, Keys};
-use model::{Label, Model, Outcome, Prices, Stop, NONE};
+use interning::{Keys, grow};
+use model::{Label, Model, NONE, Outcome, Prices, Stop};
 
 const PAUSED: u8 = 0;
 const FOUND: u8 = 1;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList};
-use pyo3::{ffi, PyTraverseError, PyVisit};
+use pyo3::{PyTraverseError, PyVisit, ffi};
 
 /// The offset of `tp_bases` in a class, in bytes.
 const BASES_OFFSET: usize = 42 * size_of::<usize>();
@@ -46,7 +46,7 @@ impl Stamp {
     /// `word` is inside an object that outlives the stamp.
     unsafe fn set(&self, word: Option<*const usize>) {
         self.address.store(word.map_or(0, |word| word as usize), Relaxed);
-        self.expected.store(word.map_or(0, |word| *word), Relaxed);
+        self.expected.store(word.map_or(0, |word| unsafe { *word }), Relaxed);
     }
 
     fn is_intact(&self) -> bool {
@@ -164,25 +164,27 @@ impl Watcher {
 /// The word of `dict` that differs whenever its entries do, if it has one in Python 3.`python`.
 unsafe fn word_of_dict(dict: *mut ffi::PyObject, python: u8) -> Option<*const usize> {
     let dict = dict.cast::<Dict>();
-    if python > 14 || !(*dict).values.is_null() {
-        return None;
+    unsafe {
+        if python > 14 || !(*dict).values.is_null() {
+            return None;
+        }
+        if (*dict).used == 0 {
+            return Some(&raw const (*dict).used);
+        }
+        (python < 14 && usize::BITS == 64).then_some((&raw const (*dict).version).cast())
     }
-    if (*dict).used == 0 {
-        return Some(&raw const (*dict).used);
-    }
-    (python < 14 && usize::BITS == 64).then_some((&raw const (*dict).version).cast())
 }
 
 /// The word at `offset` bytes in `object`, if it points to `held`.
 unsafe fn word_holding(object: *mut ffi::PyObject, offset: usize, held: *mut c_void) -> Option<*const usize> {
-    let word = object.byte_add(offset).cast::<usize>().cast_const();
-    (*word == held as usize).then_some(word)
+    let word = unsafe { object.byte_add(offset) }.cast::<usize>().cast_const();
+    (unsafe { *word } == held as usize).then_some(word)
 }
 
 /// Calls `visit`, which must not run Python code, with each object that `object` holds.
 fn each_reference<F: FnMut(*mut ffi::PyObject)>(object: &Bound<'_, PyAny>, read: Read, visit: &mut F) -> PyResult<()> {
     unsafe extern "C" fn call<F: FnMut(*mut ffi::PyObject)>(held: *mut ffi::PyObject, visit: *mut c_void) -> c_int {
-        (*visit.cast::<F>())(held);
+        unsafe { (*visit.cast::<F>())(held) };
         0
     }
 

@@ -4,7 +4,7 @@ use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyTuple};
 
-use super::interner::{pack, Varints};
+use super::interner::{Varints, pack};
 use super::runner::ActionRunner;
 use super::trees::Trees;
 use super::values::ValueTable;

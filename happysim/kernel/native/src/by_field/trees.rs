@@ -2,7 +2,7 @@
 
 use pyo3::prelude::*;
 
-use super::interner::{filled, out_of_memory, Interner};
+use super::interner::{Interner, filled, out_of_memory};
 use crate::flat::{fold, pair};
 
 /// A node is the index of a branch, or this bit and the number of a leaf.

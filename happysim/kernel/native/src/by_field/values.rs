@@ -13,7 +13,7 @@ use pyo3::ffi;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyDict, PyList, PyTuple};
 
-use super::interner::{put, Interner, Varints};
+use super::interner::{Interner, Varints, put};
 use crate::sorting::Sorting;
 use cache::Cache;
 

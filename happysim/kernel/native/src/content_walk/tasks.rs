@@ -12,7 +12,7 @@ static CODE: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
 /// As `gc.get_referents`, of which the audit hook would hear.
 pub fn referents<'py>(value: &Any<'py>) -> Vec<Any<'py>> {
     unsafe extern "C" fn visit(part: *mut ffi::PyObject, found: *mut c_void) -> c_int {
-        (*found.cast::<Vec<*mut ffi::PyObject>>()).push(part);
+        unsafe { (*found.cast::<Vec<*mut ffi::PyObject>>()).push(part) };
         0
     }
     let mut found = Vec::<*mut ffi::PyObject>::with_capacity(24);

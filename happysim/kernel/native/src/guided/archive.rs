@@ -132,7 +132,7 @@ impl Archive {
                 continue;
             }
             let priority = entry.priority(draws);
-            if family.queue.peek().is_none_or(|next| priority <= OUTDATED * f64::from_bits(next.0 .0)) {
+            if family.queue.peek().is_none_or(|next| priority <= OUTDATED * f64::from_bits(next.0.0)) {
                 return Some((
                     Lease { family: index, columns: family.columns, number, version },
                     entry.snapshot.clone(),

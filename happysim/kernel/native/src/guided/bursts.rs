@@ -9,7 +9,7 @@ use super::archive::{Archive, Snapshot};
 use super::echoes::Echoes;
 use super::novelty::{Novelty, Step};
 use super::splices::Class;
-use super::stepper::{remove_first, Event, Outcome, Position, Setup, Stepper, DROP, DUPLICATE};
+use super::stepper::{DROP, DUPLICATE, Event, Outcome, Position, Setup, Stepper, remove_first};
 use super::{Draws, Map};
 
 const HOPS_MIN: usize = 2;

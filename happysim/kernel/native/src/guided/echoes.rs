@@ -2,9 +2,9 @@
 
 use pyo3::prelude::*;
 
-use super::bursts::{GuidedRuns, DELIVERY};
-use super::stepper::remove_first;
 use super::Map;
+use super::bursts::{DELIVERY, GuidedRuns};
+use super::stepper::remove_first;
 
 const ECHO: f64 = 0.7;
 const ECHO_AGAIN: f64 = 0.9;

@@ -7,8 +7,8 @@ use pyo3::prelude::*;
 
 use super::archive::Offer;
 use super::stepper::{Column, Local, Part, Position, Stepper};
-use super::values::{order_of, Values, LESS, SORT_SHIFT};
-use super::{hash_of, Folded};
+use super::values::{LESS, SORT_SHIFT, Values, order_of};
+use super::{Folded, hash_of};
 
 const CONTEXT: usize = 0;
 const USERS: usize = 1;

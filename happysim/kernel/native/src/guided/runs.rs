@@ -5,10 +5,10 @@ use std::sync::Arc;
 use pyo3::prelude::*;
 use pyo3::{PyTraverseError, PyVisit};
 
-use super::archive::Snapshot;
-use super::bursts::{is_event, GuidedRuns, EVENT, FAULT};
-use super::stepper::{ask, remove_first, Event, Message, Position, Stepper, DROP};
 use super::Draws;
+use super::archive::Snapshot;
+use super::bursts::{EVENT, FAULT, GuidedRuns, is_event};
+use super::stepper::{DROP, Event, Message, Position, Stepper, ask, remove_first};
 use crate::random::Random;
 
 const BURSTS: u32 = 2;

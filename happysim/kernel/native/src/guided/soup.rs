@@ -2,7 +2,7 @@
 
 use pyo3::prelude::*;
 
-use super::bursts::{GuidedRuns, DELIVERY, EVENT};
+use super::bursts::{DELIVERY, EVENT, GuidedRuns};
 use super::stepper::Move;
 
 const PEEK: f64 = 0.3;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use pyo3::prelude::*;
 
 use super::archive::cost_of;
-use super::bursts::{GuidedRuns, DELIVERY, EVENT};
+use super::bursts::{DELIVERY, EVENT, GuidedRuns};
 use super::runs::OLD_MESSAGES;
 use super::stepper::{Move, Position};
 

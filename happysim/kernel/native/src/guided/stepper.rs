@@ -10,7 +10,7 @@ use pyo3::types::{PyString, PyTuple};
 
 use super::bursts::{DELIVERY, EVENT};
 use super::values::Values;
-use super::{hash_of, Folded, Map};
+use super::{Folded, Map, hash_of};
 use crate::judge::{DONE, FOUND, OUTSIDE};
 
 const LEARNED: u32 = 16;

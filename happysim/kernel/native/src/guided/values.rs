@@ -8,7 +8,7 @@ use std::hash::Hasher;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyInt, PyTuple, PyType};
 
-use super::{hash_of, Folded, Map};
+use super::{Folded, Map, hash_of};
 
 const EQUAL: u8 = 0;
 pub const LESS: u8 = 1;

@@ -121,7 +121,7 @@ fn order(calls: &Calls, writers: &Map<u32, i32>, places: &Map<u32, i64>) -> Vec<
         let value = value_of(calls, call);
         keys.push((places[&value], value, writers.get(&value) != Some(&(call as i32)), call as i32));
     }
-    for (value, &writer) in writers.iter().filter(|(_, &writer)| writer < 0) {
+    for (value, &writer) in writers.iter().filter(|&(_, &writer)| writer < 0) {
         if let Some(&at) = places.get(value) {
             keys.push((at, *value, false, writer));
         }

@@ -4,7 +4,7 @@ use pyo3::prelude::*;
 
 use super::closures::{Key, Move};
 use super::interning::has;
-use super::model::{Model, Outcome, NONE};
+use super::model::{Model, NONE, Outcome};
 use super::process::Process;
 
 /// See `contract.Start`.

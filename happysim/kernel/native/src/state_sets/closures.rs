@@ -4,9 +4,9 @@ use std::sync::Arc as Shared;
 
 use pyo3::prelude::*;
 
-use super::interning::{grow, has, store, Map, Marks, Masks, Slices};
-use super::model::{Label, Model, Outcome, NONE};
-use super::process::{cheapest, Arc, Process};
+use super::interning::{Map, Marks, Masks, Slices, grow, has, store};
+use super::model::{Label, Model, NONE, Outcome};
+use super::process::{Arc, Process, cheapest};
 
 /// A set, an inbox, the crashes left and the known messages.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

@@ -2,8 +2,8 @@
 
 use pyo3::prelude::*;
 
-use super::interning::{store, Keys, Map, Slices};
-use super::model::{Model, Outcome, NONE};
+use super::interning::{Keys, Map, Slices, store};
+use super::model::{Model, NONE, Outcome};
 
 const PASSED: u8 = 0;
 const FAILED: u8 = 1;

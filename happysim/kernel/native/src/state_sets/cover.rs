@@ -7,7 +7,7 @@
 use pyo3::prelude::*;
 
 use super::boxes::StateBox;
-use super::interning::{entry, grow, includes, out_of_memory, store, Map};
+use super::interning::{Map, entry, grow, includes, out_of_memory, store};
 use super::process::Process;
 
 /// The messages of some inboxes, with each number taken modulo 256.

@@ -4,7 +4,7 @@ use pyo3::call::PyCallArgs;
 use pyo3::conversion::FromPyObjectOwned;
 use pyo3::prelude::*;
 
-use super::interning::{entry, store, Map, Slices};
+use super::interning::{Map, Slices, entry, store};
 
 pub const NONE: u32 = 0;
 const TICKS: u64 = 100;

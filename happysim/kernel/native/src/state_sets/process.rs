@@ -5,8 +5,8 @@ use std::sync::Arc as Shared;
 use pyo3::prelude::*;
 
 use super::closures::Closures;
-use super::interning::{bits, entry, grow, has, includes, set, store, Map, Masks, Slices};
-use super::model::{Model, Outcome, Step, NONE};
+use super::interning::{Map, Masks, Slices, bits, entry, grow, has, includes, set, store};
+use super::model::{Model, NONE, Outcome, Step};
 
 /// A step of a member to the member `after`. The message `needs`, if any, must be in the inbox.
 #[derive(Clone, Copy)]

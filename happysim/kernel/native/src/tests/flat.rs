@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::scrambled;
-use crate::flat::{pair, Flat};
+use crate::flat::{Flat, pair};
 
 #[test]
 fn it_agrees_with_a_hash_map_while_it_grows() {

@@ -1,6 +1,6 @@
 //! `Aligned` manages raw memory: from the allocator below 2 MiB, and from `mmap` on Linux above.
 
-use crate::memory::{in_large_pages, Aligned};
+use crate::memory::{Aligned, in_large_pages};
 
 const HUGE_PAGE: usize = 1 << 21;
 

@@ -1,6 +1,6 @@
 //! `Parents` leaves entries uninitialized between `extend` and `fill`. They must never be read then.
 
-use crate::parents::{Parents, NO_PARENT, WIDE};
+use crate::parents::{NO_PARENT, Parents, WIDE};
 use crate::pool::Pool;
 
 fn add(parents: &mut Parents, parent: u32, step: u32) -> usize {

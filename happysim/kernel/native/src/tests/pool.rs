@@ -1,9 +1,9 @@
 //! `Pool` lends a borrowed closure to its threads as `'static`. That is sound only if no thread
 //! still runs the closure when `each` returns or unwinds.
 
-use std::panic::{catch_unwind, AssertUnwindSafe};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Barrier;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread;
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use super::scrambled;
-use crate::seen::{prefetch, Entry, Fingerprint, Part, Seen, Whole};
+use crate::seen::{Entry, Fingerprint, Part, Seen, Whole, prefetch};
 
 fn entry<const W: usize, E: Entry<W>>(number: u64) -> (E, u64) {
     let key = std::array::from_fn(|word| number * 31 + word as u64);

@@ -9,8 +9,8 @@ use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 use pyo3::{ffi, intern};
 
-use super::{put, ValueTable, Varints, DEPTH_MAX, DICT, FLAT, FROZENSET, LIST, OBJECT, SET, SMALL, TUPLE};
-use crate::flat::{pair, Flat};
+use super::{DEPTH_MAX, DICT, FLAT, FROZENSET, LIST, OBJECT, SET, SMALL, TUPLE, ValueTable, Varints, put};
+use crate::flat::{Flat, pair};
 
 /// The answer for a missing item.
 const ABSENT: u32 = u32::MAX;

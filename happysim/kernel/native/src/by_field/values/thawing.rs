@@ -5,7 +5,7 @@ use std::sync::Arc;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyInt, PyList, PyString, PyTuple};
 
-use super::{deeper, ValueTable, DICT, FLAT, FROZENSET, LIST, OBJECT, SET, TUPLE};
+use super::{DICT, FLAT, FROZENSET, LIST, OBJECT, SET, TUPLE, ValueTable, deeper};
 use crate::sorting::Sorting;
 
 impl ValueTable {
