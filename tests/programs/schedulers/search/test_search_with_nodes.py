@@ -246,8 +246,13 @@ def test_one_partition_lies_between_programs_and_nodes() -> None:
         Cell("cell"), program("ann", adds), program("bob", adds), faults=Faults(partitions=1)
     )
     cut = world.after("fire ann next", "partition ann | cell bob")
-    assert {*map(str, cut.choices())} == {"deliver bob -> cell Read() as call 1", "heal"}
-    assert check(eventually(world)(lambda now: now["bob"].is_done or bool(now.partition))).holds
+    assert {*map(str, cut.choices())} == {
+        "deliver bob -> cell Read() as call 1",
+        "drop ann -> cell Read() as call 1 in the outage",
+        "heal",
+    }
+    verdict = check(eventually(world)(lambda now: now["bob"].is_done or bool(now.partition)))
+    assert any(str(step).endswith("in the outage") for step in verdict.schedule)
     processes = Cell("cell"), program("store", Store()), program("ann", asks_in_time)
     assert_holds(verdict_on(*processes, faults=Faults(partitions=1, splits=(("cell",),))))
     verdict = verdict_on(*processes, faults=Faults(partitions=1, splits=(("ann",),)))
@@ -257,7 +262,8 @@ def test_one_partition_lies_between_programs_and_nodes() -> None:
 @pytest.mark.slow
 def test_awaiting_a_lost_answer_is_a_deadlock() -> None:
     processes = Cell("cell"), program("ann", adds)
-    assert_holds(verdict_on(*processes, faults=Faults(crashes=1)))
+    verdict = verdict_on(*processes, faults=Faults(crashes=1))
+    assert "drop ann -> cell Read() as call 1 in the outage" in map(str, verdict.schedule)
     verdict = shrink(verdict_on(*processes, faults=Faults(drops=1)))
     assert "adds awaits call() in line" in verdict.reason
     assert str(verdict.schedule[-1]) == "drop ann -> cell Read() as call 1"
