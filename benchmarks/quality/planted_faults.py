@@ -307,7 +307,8 @@ def planted(fault: Fault) -> Iterator[None]:
     edited = "from __future__ import annotations\n" + source.replace(fault.old, fault.new)
     module = compile(edited, f"<{fault.name}>", "exec")
     original = function.__code__
-    function.__code__ = next(each for each in module.co_consts if inspect.iscode(each))
+    codes = filter(inspect.iscode, module.co_consts)
+    function.__code__ = next(code for code in codes if code.co_name == original.co_name)
     try:
         yield
     finally:

@@ -193,8 +193,10 @@ class Loop(TimedLoop):
         job = (executor or vars(self)["_default_executor"]).submit(function, *args)
         if _SEES_ENDED_JOBS and self.yields and self.scheduler.choose(PACES) == STEPWISE:
             self.threads.switch()
-        future: Any = asyncio.wrap_future(job, loop=self)
+        future: Any = self.create_future()
+        # First, because newer versions of Python pass on the result of an ended job at once.
         future.is_of_job = True
+        asyncio.futures._chain_future(job, future)  # type: ignore[attr-defined]
         self.threads.switch_after_submit()
         return cast("asyncio.Future[Any]", future)
 

@@ -23,6 +23,7 @@ from happysim.sandbox.ownership import Owner, owner_of_file, package_of
 _T = TypeVar("_T")
 # The name of the part of a key that has all environment variables.
 ENVIRONMENT = "os.environ"
+_IMPORT_SYSTEM = vars(sys.modules["_frozen_importlib"])
 _IMPORT_BY_NAME = "import_module"
 # With these, code gets at objects that it does not name. Python and happysim use them for ends of
 # their own, as `namedtuple` does.
@@ -221,6 +222,9 @@ def _on_event(event: str, args: tuple[Any, ...]) -> None:
     """Record `event` if it is a read by checked code. A hook or a wrapper calls this directly."""
     observer = current_observer()
     caller = sys._getframe(1).f_back
+    # From Python 3.15 on, the import system raises this event some frames below the import.
+    while event == "import" and caller is not None and caller.f_globals is _IMPORT_SYSTEM:
+        caller = caller.f_back
     if observer is None or observer.first or caller is None:
         return
     if str(caller.f_globals.get("__name__")).startswith(_OWN_READERS):

@@ -201,12 +201,18 @@ def faulty(start, code):
     yield {}
 
 
+def _start_sleep(is_daemon):
+    if child := os.fork():
+        return child
+    if is_daemon:
+        os.setsid()
+    os.execvp("sleep", ["sleep", "600"])
+
+
 def parent(start, file, then):
     """Starts a grandchild and a daemon, and appends all three process ids to `file`."""
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
-    spawned = [
-        os.posix_spawnp("sleep", ["sleep", "600"], os.environ, setsid=each) for each in (0, 1)
-    ]
+    spawned = [_start_sleep(is_daemon) for is_daemon in (False, True)]
     with open(file, "a") as pids:  # noqa: PTH123 - pathlib is slow to import
         print(os.getpid(), *spawned, file=pids)
     yield {"timers": {"go": 1}}

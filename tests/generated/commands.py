@@ -11,10 +11,10 @@ import os
 import pkgutil
 import resource
 import runpy
-import select
 import signal
 import sys
 import tempfile
+import time
 import traceback
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -141,11 +141,9 @@ def run(folder: Path, words: Sequence[str], kernel: str, cpu_seconds_max: int) -
     child = os.fork()
     if not child:
         _be_command(folder, words, kernel, cpu_seconds_max)
-    handle = os.pidfd_open(child)
     try:
-        select.select([handle], [], [], _WALL_SECONDS_MAX)
+        _wait_for_exit(child)
     finally:
-        os.close(handle)
         with contextlib.suppress(ProcessLookupError):
             os.killpg(child, signal.SIGKILL)  # Its workers may outlive it.
         _, status, usage = os.wait4(child, 0)
@@ -155,6 +153,15 @@ def run(folder: Path, words: Sequence[str], kernel: str, cpu_seconds_max: int) -
         err=(folder / ".err").read_text(encoding="utf-8"),
         cpu_seconds=usage.ru_utime + usage.ru_stime,
     )
+
+
+def _wait_for_exit(child: int) -> None:
+    """Wait until `child` has ended or its time is up, and leave it to be collected."""
+    deadline = time.monotonic() + _WALL_SECONDS_MAX
+    while time.monotonic() < deadline:
+        if os.waitid(os.P_PID, child, os.WEXITED | os.WNOHANG | os.WNOWAIT):
+            return
+        time.sleep(0.005)
 
 
 def _be_command(folder: Path, words: Sequence[str], kernel: str, cpu_seconds_max: int) -> NoReturn:

@@ -29,10 +29,10 @@ def text_of_workbook(data: bytes, named: Collection[str]) -> str:
         ) from None
     try:
         workbook = python_calamine.load_workbook(io.BytesIO(data))
-        sheets = {
-            name: _text(workbook.get_sheet_by_name(name).to_python(skip_empty_area=False))
-            for name in workbook.sheet_names
-        }
+        sheets = {}
+        for name in workbook.sheet_names:
+            sheet = workbook.get_sheet_by_name(name, load_merged_cells=False)
+            sheets[name] = _text(sheet.to_python(skip_empty_area=False))
     except python_calamine.CalamineError as error:
         raise FileError(f"the workbook cannot be read: {error}") from None
     found = [name for name, text in sheets.items() if read_table(text, named, Limits())]

@@ -25,7 +25,7 @@ from happysim.sandbox.source_files import nodes_in, source_of
 # The result of these does not depend on the order of their only argument, unless a key has ties.
 _ORDERLESS = frozenset({"sorted", "min", "max", "set", "frozenset", "len", "any", "all"})
 # These return the elements of a set or a folder, and do nothing else with their order.
-_LISTERS = frozenset({"list", "tuple", "listdir", "scandir", "glob"})
+_LISTERS = frozenset({"list", "tuple", "listdir", "scandir", "iterdir", "glob"})
 # The items of these show the order of what they read, also if they are sorted afterwards.
 _ORDERED_ITEMS = frozenset({"enumerate", "zip", "islice", "walk"})
 # These iterate over a set for their caller.

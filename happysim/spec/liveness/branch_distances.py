@@ -35,7 +35,7 @@ from happysim.model.adoption.adopted_state import repeat_calls
 from happysim.sandbox.cpython import instructions
 from happysim.sandbox.determinism import run_shifted
 from happysim.sandbox.ownership import Owner, owner_of_file
-from happysim.sandbox.stacks import is_supported, operands
+from happysim.sandbox.stacks import HAS_LOOP_INDEXES, is_supported, operands
 from happysim.step.script_process import catch_up
 
 # A run is quiet once it is this many times as long as it was at its last progress.
@@ -63,6 +63,8 @@ _ROUNDING = (int, round, math.floor, math.ceil)
 _UNITS = {"second": (1, 60), "minute": (60, 3600), "hour": (3600, 86_400), "day": (86_400,)}
 _UNITS |= {"seconds": (1,), "days": (86_400,)}
 _ENDLESS = (itertools.count, itertools.cycle)
+# The stack slots of the iterator of a loop, an `await` or a `yield from`.
+_ITERATOR_SLOTS = 2 if HAS_LOOP_INDEXES else 1
 
 
 class Approach(NamedTuple):
@@ -403,7 +405,10 @@ def _from_units(seconds: tuple[int, ...], value: Any) -> tuple[float, ...]:
     return tuple(gap for each in units for gap in _from_multiples(value, each * 10**6))
 
 
-def _from_end(iterator: Any) -> tuple[float, ...] | None:
+def _from_end(iterator: Any, index: Any = ...) -> tuple[float, ...] | None:
+    """Return the items that are left. With an `index`, `iterator` is the sequence of a loop."""
+    if type(index) is int:
+        return (len(iterator) - index,)
     kind = type(iterator)
     if kind.__module__ not in ("builtins", "itertools", "collections", "_collections"):
         return ()  # Its own code is watched.
@@ -411,6 +416,11 @@ def _from_end(iterator: Any) -> tuple[float, ...] | None:
         return ()
     left = length_hint(iterator, -1)
     return (left,) if left >= 0 else () if kind is itertools.repeat else None
+
+
+def _from_end_of_await(*values: Any) -> tuple[float, ...]:
+    """Like `_from_end`, for an `await` or a `yield from`. The last of `values` is what it sends."""
+    return _from_end(*values[:-1]) or ()
 
 
 _OPERATORS = {"%": _from_multiples, "//": _from_multiples, "&": _from_mask, ">>": _from_shift}
@@ -441,10 +451,10 @@ def _conditions(code: CodeType) -> dict[int, tuple[int, _Measure]]:
         elif name == "LOAD_ATTR" and step.argval in _UNITS:
             found[begin] = 1, partial(_from_units, _UNITS[step.argval])
         elif name == "SEND":
-            found[begin] = 2, lambda iterator, _: _from_end(iterator) or ()
+            found[begin] = _ITERATOR_SLOTS + 1, _from_end_of_await
         elif name == "FOR_ITER" and code.co_flags & _RESUMABLE:
             # Other loops end within their step.
-            found[begin] = 1, _from_end
+            found[begin] = _ITERATOR_SLOTS, _from_end
         begin = None
     return found
 

@@ -178,6 +178,7 @@ def _loop(items):
     ("items", "gaps"),
     [
         (lambda: range(10), [8]),
+        (lambda: [0] * 10, [8]),
         (lambda: itertools.repeat(0, 10), [8]),
         (lambda: itertools.product("ab", "cd"), [10**6 - 2]),
         (lambda: itertools.repeat(0), []),
@@ -191,6 +192,19 @@ def test_a_loop_of_a_generator_counts_down_over_its_steps(items, gaps):
         with distances.watching():
             next(script)
     assert [series.gap for series in distances.series.values()] == gaps
+
+
+@pytest.mark.parametrize("items", [range(10), [0] * 10])
+def test_yield_from_counts_down_too(items):
+    def wait():
+        yield from items
+
+    distances, script = Distances(), wait()
+    for now in range(3):
+        distances.begin_step("wake", now)
+        with distances.watching():
+            next(script)
+    assert [series.gap for series in distances.series.values()] == [8]
 
 
 def test_a_loop_that_ends_within_its_step_has_32_conditions_at_most():
