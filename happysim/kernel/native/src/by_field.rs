@@ -271,7 +271,7 @@ impl FieldKernel {
             self.key.clear();
             for changes in &outcomes {
                 put(&mut self.key, changes.len() as u32 / 2);
-                for change in changes.chunks_exact(2) {
+                for change in changes.as_chunks::<2>().0 {
                     put(&mut self.key, change[0]);
                     self.key.extend(change[1].to_le_bytes());
                 }

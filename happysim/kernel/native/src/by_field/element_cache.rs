@@ -131,7 +131,7 @@ impl ElementCache {
         while let Some((&count, tail)) = rest.split_first() {
             let mut changes: Vec<u32> = Vec::new();
             // The edits of a column are adjacent.
-            for edit in tail[..count as usize].chunks_exact(2) {
+            for edit in tail[..count as usize].as_chunks::<2>().0 {
                 let column = values.elements.column(edit[0]);
                 if changes.len() < 2 || changes[changes.len() - 2] != column {
                     changes.extend([column, reading.0[column as usize]]);

@@ -194,10 +194,10 @@ impl ValueTable {
     fn is_intact(&self, py: Python<'_>) -> PyResult<bool> {
         for (number, value) in self.constants.entries() {
             let (tag, mut items) = self.parts(number);
-            if let (OBJECT, Some(at)) = (tag & !FLAT, items.next()) {
-                if self.freeze.bind(py).call1((value,))?.ne(&self.objects[at as usize])? {
-                    return Ok(false);
-                }
+            if let (OBJECT, Some(at)) = (tag & !FLAT, items.next())
+                && self.freeze.bind(py).call1((value,))?.ne(&self.objects[at as usize])?
+            {
+                return Ok(false);
             }
         }
         Ok(true)

@@ -16,11 +16,11 @@ impl Hasher for Multiply {
     }
 
     fn write(&mut self, bytes: &[u8]) {
-        let mut words = bytes.chunks_exact(8);
-        for word in &mut words {
-            self.write_u64(u64::from_le_bytes(word.try_into().expect("a chunk has 8 bytes")));
+        let (words, rest) = bytes.as_chunks::<8>();
+        for &word in words {
+            self.write_u64(u64::from_le_bytes(word));
         }
-        let rest = words.remainder().iter().fold(0, |word, &byte| word << 8 | u64::from(byte));
+        let rest = rest.iter().fold(0, |word, &byte| word << 8 | u64::from(byte));
         self.write_u64(rest);
     }
 

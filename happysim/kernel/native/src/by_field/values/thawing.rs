@@ -62,7 +62,7 @@ impl ValueTable {
             LIST => PyList::new(py, items)?.into_any(),
             DICT => {
                 let made = PyDict::new(py);
-                items.chunks_exact(2).try_for_each(|pair| made.set_item(&pair[0], &pair[1]))?;
+                items.as_chunks::<2>().0.iter().try_for_each(|pair| made.set_item(&pair[0], &pair[1]))?;
                 made.into_any()
             }
             _ => {
