@@ -33,8 +33,10 @@ sys.dont_write_bytecode = False
 
 # The native library uses the stable ABI of 3.11 (see its Cargo.toml), so one wheel serves every
 # later Python. One without the global lock has no such ABI, and setuptools refuses the tag there.
+# From 3.15 on, the library gets a file name that earlier versions do not look for.
+oldest = "cp315" if sys.version_info >= (3, 15) else "cp311"
 is_stable = not sysconfig.get_config_var("Py_GIL_DISABLED")
 setup(
     cmdclass={"build_py": BuildWithManual},
-    options={"bdist_wheel": {"py_limited_api": "cp311"}} if is_stable else {},
+    options={"bdist_wheel": {"py_limited_api": oldest}} if is_stable else {},
 )

@@ -22,7 +22,7 @@ from happysim import (
 )
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.programs.heap.fingerprint import digest
-from happysim.sandbox import stacks
+from happysim.sandbox import code_observer, stacks
 from happysim.sandbox.cpython import constants_in, instructions
 from happysim.sandbox.name_uses import name_uses
 
@@ -275,3 +275,8 @@ is_even = always(lambda: World.of(Walker("w")))(lambda world: world["w"].positio
 def test_a_lazy_import_is_not_hidden_state(load, tmp_path):
     (tmp_path / "strides.py").write_text("STRIDE = 2")
     assert check(load(LAZY).is_even, by=bfs()).holds
+
+
+@pytest.mark.skipif(sys.version_info < (3, 12), reason="needs sys.monitoring")
+def test_the_monitoring_id_of_hypothesis_stays_free():
+    assert 3 not in (code_observer.monitoring_tool(), code_observer.shim_tool())

@@ -21,8 +21,9 @@ _T = TypeVar("_T")
 _MONITORING: Any = getattr(sys, "monitoring", None)
 # Whether happysim's own functions are slow too while they are observed.
 TRACES_ALL_CODE = _MONITORING is None
-# Python reserves the other ids for debuggers, coverage tools, profilers and optimizers.
-_TOOL_IDS = (3, 4)
+# Python reserves the lower ids for debuggers, coverage tools and profilers. Hypothesis warns if 3
+# is taken, so that comes after 5, which is set aside for an optimizer that CPython does not need.
+_TOOL_IDS = (4, 5, 3)
 # Unique among live objects, like `id`, but it calls no audit hook.
 _address = object.__hash__
 _NOT_REPORTED = (Owner.ENGINE, Owner.PROTOCOL, Owner.PYTHON)

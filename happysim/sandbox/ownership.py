@@ -14,11 +14,13 @@ import enum
 import os
 import sys
 import sysconfig
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property, lru_cache, partial
 from operator import itemgetter
 from pathlib import Path
 from types import FrameType, FunctionType
+from typing import Any
 
 _PACKAGE = f"{Path(__file__).parents[1]}{os.sep}"
 _PROTOCOLS = (f"{_PACKAGE}protocols{os.sep}", f"{_PACKAGE}suites{os.sep}")
@@ -137,4 +139,11 @@ def _top(module: object) -> str:
 def _file_of(name: object) -> str:
     """Return a module's file, a namespace package's first folder, or "" if there is neither."""
     space = getattr(sys.modules.get(str(name)), "__dict__", {})
-    return str(space.get("__file__") or next(iter(space.get("__path__") or ()), ""))
+    return str(space.get("__file__") or next(iter(folders_of(space)), ""))
+
+
+def folders_of(variables: Mapping[str, Any]) -> Iterable[str]:
+    """Return the folders of the package with these `variables`, or none if it is a plain module."""
+    path = variables.get("__path__")
+    # The `__path__` of a namespace package would look up its parent, which may be unloaded.
+    return getattr(path, "_path", path) or ()

@@ -405,9 +405,10 @@ def test_an_endless_model_passes_a_long_check(checked):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("option", ["--happysim-budget=0.05", "-ohappysim_budget=0.05"])
+@pytest.mark.parametrize("option", ["--happysim-budget=0.3", "-ohappysim_budget=0.3"])
 def test_verbose_pytest_says_why_each_sample_has_no_proof(pytester, option):
-    finite = "always(counters, count=6, most=60)(counted)"
+    # Only the breadth-first search could prove a property that reads the messages.
+    finite = "always(counters, count=6, most=60)(lambda world: not world.in_flight)"
     tests = f"test_beats = {STYLES['nodes']}\ntest_counts = {finite}\n"
     pytester.makepyfile(test_p=MODELS + tests)
     result = Runner(pytester)("-v", option)
@@ -416,7 +417,8 @@ def test_verbose_pytest_says_why_each_sample_has_no_proof(pytester, option):
     assert "proved while every `heard` of Follower is at most " in said
     assert "no proof, because `heard` of Follower keeps growing" in said
     assert "hint: for a verdict of Holds, write bounded(within=" in said
-    assert "finite but too large; for a proof, use fewer nodes, faults or operations" in said
+    assert "no proof, because the model seems finite but too large" in said
+    assert "for a proof, use fewer nodes, faults or operations" in said
 
 
 @pytest.mark.parametrize(

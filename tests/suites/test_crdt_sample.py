@@ -117,7 +117,7 @@ suite = suites.state_crdt(Counter, updates=Counter.increment, replicas=2).conver
     (tmp_path / "bits.py").write_text(source.replace("suite =", "del Counter.merge\nsuite ="))
     code, output = happysim_command(tmp_path, ["replay", str(trace)])
     assert code == 0, output
-    assert "stale merges" in happysim_command(tmp_path, ["check", "bits.py"])[1]
+    assert "stale merges" in happysim_command(tmp_path, ["check", "bits.py", "-v"])[1]
 
 
 @pytest.mark.slow

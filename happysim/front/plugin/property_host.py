@@ -28,7 +28,7 @@ from happysim.front.plugin.every_order.traces import (
     root_of,
 )
 from happysim.front.reporting.trace_commands import Origin
-from happysim.sandbox.ownership import is_installed
+from happysim.sandbox.ownership import folders_of, is_installed
 from happysim.spec.property import Property
 from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.declared_arguments import first_undeclared
@@ -212,9 +212,8 @@ def _unload(root: Path) -> dict[str, ModuleType]:
     found = []
     for name, module in [*sys.modules.items()]:
         known = getattr(module, "__dict__", {})
-        # A namespace package has no file, but keeps its submodules as attributes. To iterate over
-        # its `__path__` would look up its parent, which may be unloaded.
-        folders = getattr(path := known.get("__path__", ()), "_path", path)
+        # A namespace package has no file, but keeps its submodules as attributes.
+        folders = folders_of(known)
         file = known.get("__file__") or next((f"{each}/_.py" for each in folders), "")
         if (
             str(file).endswith(".py")

@@ -177,6 +177,6 @@ def test_a_saved_trace_is_a_test_of_its_own_also_under_xdist(pytester) -> None:
     result.stdout.fnmatch_lines(["replay: happysim replay traces/*", "FAILED * (* steps)"])
     result = pytester.runpytest_subprocess("traces")
     result.assert_outcomes(failed=1)
-    result.stdout.fnmatch_lines(['*where box?"count"? = 1*'])
+    assert 'where box["count"] = 1' in " ".join(result.stdout.str().split())
     pytester.makepyfile(test_race=RACE.replace("= seen + step", "+= step"))
     pytester.runpytest_subprocess("traces").assert_outcomes(passed=1)
