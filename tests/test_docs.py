@@ -290,6 +290,8 @@ def namespace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[dict[
     monkeypatch.setattr(sys, "dont_write_bytecode", True)
     # Type hints are looked up in the module that `__module__` names, so it has to exist.
     module = ModuleType("page")
+    # From Python 3.15 on, a traceback warns of a module whose spec is None.
+    del vars(module)["__spec__"]
     monkeypatch.setitem(sys.modules, "page", module)
     before = set(sys.modules)
     yield vars(module)
