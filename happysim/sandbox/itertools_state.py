@@ -1,4 +1,4 @@
-"""Reads and restores the state of `count`, `cycle`, `islice` and `repeat` on Python 3.14.
+"""Reads and restores the state of `count`, `cycle`, `islice` and `repeat` from Python 3.14 on.
 
 That version has removed their `__reduce__` and `__setstate__`. The recipes here have the form that
 those had, so a state has the same hash on each version. Some fields are read from memory, as laid
@@ -14,7 +14,7 @@ from ast import literal_eval
 from builtins import id
 from collections import deque
 from collections.abc import Callable
-from itertools import count, cycle, islice, repeat
+from itertools import count, cycle, groupby, islice, repeat
 from operator import length_hint
 from typing import Any
 
@@ -23,7 +23,9 @@ _WORD = ctypes.sizeof(ctypes.c_ssize_t)
 _FIELDS: dict[type, tuple[str, ...]] = {
     cycle: ("source", "saved", "index"),
     islice: ("source", "next", "stop", "step", "count"),
+    groupby: ("source", "function", "target", "key", "value", "group", "module"),
 }
+_GROUP = type(next(groupby([0]))[1])
 Recipe = tuple[Any, ...]
 
 
@@ -31,6 +33,17 @@ def recipe_of(value: Any) -> Recipe | None:
     """Return what `value.__reduce__()` gave before Python 3.14, if it is one of those iterators."""
     reduce = _REDUCERS.get(type(value))
     return reduce(value) if reduce else None
+
+
+def compared_parts(value: Any) -> Recipe | None:
+    """Like `recipe_of`, but also for a `groupby` or its group, which this cannot rebuild."""
+    if not _READS_GROUPS or type(value) not in (groupby, _GROUP):
+        return recipe_of(value)
+    held = _held_by(value)
+    if type(value) is groupby:
+        return groupby, *held
+    is_current = _field(held[0], "group").value == id(value)
+    return (_GROUP, *held) if is_current else (_GROUP,)
 
 
 def lacks_setstate(kind: type) -> bool:
@@ -94,6 +107,7 @@ def _has_known_layout(kind: type) -> bool:
     return kind.__basicsize__ == object.__basicsize__ + _WORD * len(_FIELDS[kind])
 
 
+_READS_GROUPS = sys.version_info >= (3, 14) and _has_known_layout(groupby)
 _REDUCERS: dict[type, Callable[[Any], Recipe | None]] = {}
 if sys.version_info >= (3, 14):
     _REDUCERS |= {count: _of_count, repeat: _of_repeat}

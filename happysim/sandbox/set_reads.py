@@ -17,6 +17,7 @@ from happysim.sandbox.cpython import LISTS_READ_SETS_DIRECTLY, PythonSlots, attr
 from happysim.sandbox.direct_set_reads import DirectReads
 from happysim.sandbox.intercept import here
 from happysim.sandbox.patching import CALLS, PATCHES, Patch
+from happysim.sandbox.stacks import IN_PLACE_OF_C
 
 _SET_ITER = set.__iter__
 _FROZENSET_ITER = frozenset.__iter__
@@ -82,6 +83,7 @@ _METHODS: dict[tuple[type, str], Any] = {
 }
 if LISTS_READ_SETS_DIRECTLY:
     _METHODS[list, "__init__"] = _fill_list
+    IN_PLACE_OF_C.add(_fill_list.__code__)
     _METHODS[set, "__repr__"] = _text
     _METHODS[frozenset, "__repr__"] = _text
 

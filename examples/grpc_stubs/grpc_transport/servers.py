@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import sys
 import threading
 import time
 from collections.abc import Iterable
@@ -148,10 +149,16 @@ def _dispatch(method: str, request: Request) -> Any:
     return server.answer(handler, request) if handler else _NOT_FOUND
 
 
+def _initializer_of(thread_pool: Any) -> Any:
+    if sys.version_info >= (3, 14):
+        return thread_pool._create_worker_context().initializer
+    return thread_pool._initializer
+
+
 class Server(_Server):
     def __init__(self, thread_pool: Any, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        if thread_pool._initializer:
+        if _initializer_of(thread_pool):
             reject("a thread pool with an initializer")
         # Each request has a thread already. Handing it to the pool would double the steps of a run.
         self._workers = threading.Semaphore(thread_pool._max_workers)

@@ -316,7 +316,7 @@ class HeapEncoder:
         """Encode the parts from which `pickle` would rebuild `value`, or raise `Opaque`."""
         try:
             with warnings.catch_warnings(action="ignore"):  # such as of pickling an iterator
-                made = itertools_state.recipe_of(value) or value.__reduce_ex__(4)
+                made = itertools_state.compared_parts(value) or value.__reduce_ex__(4)
         except (TypeError, NotImplementedError):
             if self.skips_opaque:
                 return
