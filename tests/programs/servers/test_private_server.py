@@ -119,7 +119,7 @@ async def test_atomic(stock):
 @pytest.mark.parametrize(
     ("mark", "flags"),
     [
-        ("@pytest.mark.every_order(redis=True, overlaps=0)", []),
+        ("@pytest.mark.every_order(redis=True, overlaps=0, allows=['teardown:stock'])", []),
         ("", ["--every-order", "--every-order-option=redis=True"]),
     ],
 )
