@@ -6,6 +6,7 @@ events, or a profile function if a debugger or a coverage tool is tracing alread
 
 from __future__ import annotations
 
+import atexit
 import sys
 import threading
 from collections.abc import Callable
@@ -109,6 +110,8 @@ def _claim_tool(name: str) -> int | None:
     for tool in _TOOL_IDS:
         if _MONITORING.get_tool(tool) is None:
             _MONITORING.use_tool_id(tool, name)
+            # Finalizers still run after Python has cleared the globals of our callbacks.
+            atexit.register(_MONITORING.set_events, tool, 0)
             return tool
     return None
 

@@ -7,7 +7,6 @@ callback.
 
 from __future__ import annotations
 
-import atexit
 import sys
 from functools import cache
 from types import CodeType
@@ -37,8 +36,6 @@ def watch_accidents() -> None:
     if tool is not None:
         monitoring.register_callback(tool, monitoring.events.PY_UNWIND, _unwinds)
         monitoring.set_events(tool, monitoring.get_events(tool) | monitoring.events.PY_UNWIND)
-        # Generators are still closed after Python has cleared the globals of this module.
-        atexit.register(monitoring.set_events, tool, 0)
 
 
 def _unwinds(code: CodeType, offset: int, error: BaseException) -> None:

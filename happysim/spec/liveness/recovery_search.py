@@ -153,6 +153,11 @@ class RecoverySearch:
         """Return the number of states of `tables` for which the search has given up."""
         return len(self._results[tables].undecided) if tables in self._results else 0
 
+    def is_undecided(self, world: World) -> bool:
+        """Return whether `judge` passes `world` only because the search has given up."""
+        key = self._decide(world)
+        return key in self._results[world.tables].undecided
+
     def suspicion(self, tables: Tables) -> Suspicion | None:
         """Return why one of those states may be dead, if timed runs from it did not recover."""
         return self._results[tables].suspicion if tables in self._results else None

@@ -14,6 +14,7 @@ from happysim.search.runs.work import call_cost
 from happysim.search.timing.liveness import TimedStalls
 from happysim.spec.liveness.continuation import Ending
 from happysim.spec.liveness.dead_states import ROUNDS, Trial
+from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Sort
 from happysim.spec.run_rules import RunKind
 from happysim.spec.verdict import Broken
@@ -93,6 +94,8 @@ class SafetyEnding:
         world = run.world
         if self._convergence is not None:
             return bool(self._convergence.outcome(world).answer.passes)
+        if any(recovery.is_undecided(world) for recovery in recoveries_in(self._prop)):
+            return False
         if self._prop.sort is Sort.QUIESCENT:
             if not self._prop.applies_to(world):
                 return self._is_of_cycle
