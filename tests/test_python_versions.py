@@ -280,3 +280,23 @@ def test_a_lazy_import_is_not_hidden_state(load, tmp_path):
 @pytest.mark.skipif(sys.version_info < (3, 12), reason="needs sys.monitoring")
 def test_the_monitoring_id_of_hypothesis_stays_free():
     assert 3 not in (code_observer.monitoring_tool(), code_observer.shim_tool())
+
+
+LATE_IMPORT = """
+import sys
+from happysim.sandbox.intercept import patched
+
+assert "uuid" not in sys.modules
+finders = list(sys.meta_path)
+with patched():
+    import uuid
+
+    print(type(uuid.uuid4).__name__, uuid.__spec__.origin == uuid.__file__)
+print(type(uuid.uuid4).__name__, sys.meta_path == finders)
+"""
+
+
+def test_a_module_that_is_first_imported_during_a_check_is_patched():
+    command = [sys.executable, "-c", LATE_IMPORT]
+    done = subprocess.run(command, capture_output=True, text=True, check=True)
+    assert done.stdout.split() == ["_Interceptor", "True", "function", "True"]

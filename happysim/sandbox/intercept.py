@@ -27,6 +27,7 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 from happysim.errors import HappysimError
 from happysim.sandbox import clock_log, entropy_log, exits, other_tools
 from happysim.sandbox.descriptors import is_real_file
+from happysim.sandbox.imported_ahead import keep_imported
 from happysim.sandbox.patching import CALLS, CLOCKS, PATCHES, Replacement, register
 from happysim.sandbox.today import TodayByTime
 
@@ -575,6 +576,7 @@ def _import_ahead(name: str) -> None:
             watch()
     finally:
         _importing.discard(key)
+    keep_imported(name)
 
 
 def _audit_hook(
