@@ -98,8 +98,8 @@ ORDERS = {
     "sandbox": [
         "annotations error_marks function_marks installation itertools_state own_definitions "
         "panics place_names windows_handles",
-        "class_cache clock_log cpython descriptors determinism elf_imports imported_ahead entropy_log forking "
-        "log_text other_tools ownership poll_listeners today uninterrupted",
+        "class_cache clock_log cpython descriptors determinism elf_imports entropy_log forking "
+        "imported_ahead log_text other_tools ownership poll_listeners today uninterrupted",
         "exits lazy_imports loaded_sources name_uses",
         "footprint",
         "older_threads",
