@@ -112,7 +112,8 @@ async def collected_tasks():
     ),
 )
 def test_the_only_outcome_is_that_of_stock_asyncio(function) -> None:
-    assert outcomes_of(function) == {asyncio.run(function(), debug=False)}
+    outcomes = outcomes_of(function, allows=["raises:KeyError"])
+    assert outcomes == {asyncio.run(function(), debug=False)}
 
 
 async def order_of_ties(how):
