@@ -1,4 +1,4 @@
-"""docs/verification.md has a row for each protocol, and `make verify` reports its searches."""
+"""docs/verification.md has a row for each proof, and `make verify` reports its searches."""
 
 from __future__ import annotations
 
@@ -10,16 +10,6 @@ import pytest
 from benchmarks.proofs import verification
 
 ROOT = Path(__file__).resolve().parents[1]
-
-
-def test_the_page_has_a_row_for_each_protocol_and_names_files_that_exist() -> None:
-    page = (ROOT / "docs" / "verification.md").read_text(encoding="utf-8")
-    rows = re.findall(r"^\| \[.*\]\(protocols/(\w+)\.md\) \| `(.*?)` \|", page, re.MULTILINE)
-    protocols = {path.stem for path in (ROOT / "docs" / "protocols").glob("*.md")}
-    remedy = "give each page of docs/protocols a row in docs/verification.md"
-    assert {protocol for protocol, _ in rows} == protocols, remedy
-    gone = [files for _, files in rows if not any((ROOT / "properties").glob(files))]
-    assert not gone, f"docs/verification.md names files that properties/ does not have: {gone}"
 
 
 def test_the_page_has_a_row_for_each_proof() -> None:
