@@ -143,7 +143,7 @@ class Walk:
 
     def renames_calls(self, cycle: int) -> bool:
         """Return whether the lasso with the last `cycle` steps closes only up to call numbers."""
-        return self._keys[-1] != self._keys[-1 - cycle]
+        return cycle <= len(self.taken) and self._keys[-1] != self._keys[-1 - cycle]
 
     def needs_timing(self, cycle: int) -> bool:
         """Return whether the last `cycle` steps have a timer or a fault.

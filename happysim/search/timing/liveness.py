@@ -141,6 +141,7 @@ class TimedStalls(Stalls):
         """
         follower = self.follower
         clocks, plan = follower.plan_for(schedule)
+        cycle = min(cycle, len(plan))  # Shrinking may have left fewer steps than the cycle had.
         longer = plan + plan[len(plan) - cycle :] * _ROUNDS
         if rounds := self._rounds_of_calls(schedule, cycle):
             _, longer = follower.plan_for(rounds)

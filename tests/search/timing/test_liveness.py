@@ -8,9 +8,11 @@ from pathlib import Path
 import pytest
 
 from happysim import (
+    Faults,
     Node,
     Timing,
     World,
+    action,
     bfs,
     check,
     eventually,
@@ -22,9 +24,11 @@ from happysim import (
     portfolio,
     quiescent,
     recovers,
+    remote,
     replay,
     show,
     shrink,
+    unlimited,
     weakly_fair,
 )
 from happysim.search.timing.validation import forbidden_by_timing
@@ -170,3 +174,28 @@ def test_the_trace_of_a_livelock_passes_once_the_timeout_is_longer(latency):
     )
     assert replay_trace(with_arguments(trace, latency=(0.6, 0.7)), ROOT).broken
     assert not replay_trace(with_arguments(trace, latency=(0.6, 0.7), timeout=2), ROOT).broken
+
+
+class Starter(Node):
+    has_started: bool = False
+
+    @action(when=lambda self: not self.has_started)
+    def start(self, host):
+        self.has_started = True
+
+    @remote
+    async def wait(self, host):
+        await host.until(lambda: self.has_started, timeout=1)
+
+
+def crashing_starters():
+    faults = Faults(crashes=unlimited)
+    return World.of(Starter("a"), Starter("b"), faults=faults, timing=Timing(latency=(0.1, 0.1)))
+
+
+def test_a_lasso_may_shrink_to_fewer_steps_than_its_cycle_had():
+    verdict = checked(eventually(crashing_starters)(lambda world: False))
+    shrunk = shrink(verdict)
+    assert verdict.cycle
+    assert shrunk.broken
+    assert len(shrunk.schedule) <= len(verdict.schedule)
