@@ -89,6 +89,9 @@ class _WorkBudget(Budget):
     def is_out_of_time(self) -> bool:
         return False
 
+    def _allow(self, caps: float) -> None:
+        self.hard_cap.seconds = math.inf
+
     def decide(
         self, work: int, undecided: Callable[[], Iterable[Property]], outlook: Callable[[], Outlook]
     ) -> Decision:
