@@ -755,7 +755,7 @@ class LocalSteps:
         if raised is not None:
             return Effect(-1, (), (), 0, cost, choice, raised, False)
         if self.pasts is not None:
-            value = self.pasts.with_brief_states(slot, before, event, outcome)
+            value = self.pasts.with_brief_states(slot, before, event, outcome, choice)
         states = self.states[slot]
         # Most handler calls leave the node as it was.
         if value is states.values[before]:

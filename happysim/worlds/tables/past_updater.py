@@ -8,6 +8,7 @@ from functools import lru_cache
 from typing import Any
 
 from happysim.content.freeze import Frozen, thaw_shared
+from happysim.model.choice import Choice
 from happysim.model.node import Node
 from happysim.model.note import assumption
 from happysim.model.program_node import members_of
@@ -55,6 +56,8 @@ class PastUpdater:
         self._uncounted: set[tuple[str, str]] = set()
         # By slot: the values from which `started` goes on; see `continuing`.
         self._carried: Mapping[int, tuple[Frozen, ...]] = {}
+        # The slot, local state and choice of each step whose handler was run a second time.
+        self.repeated_steps: set[tuple[int, int, Choice]] = set()
         self._sees_brief_states = any(past.is_active is not None for past in pasts)
 
     def covers(self, kind: type[Node]) -> bool:
@@ -135,10 +138,13 @@ class PastUpdater:
         """Return whether a history variable may need to look inside the node's handlers."""
         return self._sees_brief_states and bool(rewritten_fields(self._kind(slot, state)))
 
-    def with_brief_states(self, slot: int, before: int, event: Event, outcome: Outcome) -> Any:
+    def with_brief_states(
+        self, slot: int, before: int, event: Event, outcome: Outcome, choice: Choice
+    ) -> Any:
         """Return the state of `outcome`, for `number_after`, with what its handler has taken back.
 
-        `event` has caused it, in the local state numbered `before`. See `Past.is_active`.
+        The `event` of the step `choice` has caused it, in the local state numbered `before`. See
+        `Past.is_active`.
         """
         state = outcome.state
         if not (self._sees_brief_states and isinstance(state, NodeState) and state.status == UP):
@@ -150,11 +156,32 @@ class PastUpdater:
         if not rewritten_fields(kind) or members_of(kind):
             return state
         old = self._states[slot].values[before]
-        values = tuple(
-            self._after_brief_state(past, value, slot, old, event, outcome)
-            for past, value in zip(self.pasts, old.past, strict=True)
-        )
-        return state if values == old.past else state._replace(past=_Advanced(values))
+        values = list(old.past)
+        for index, past in enumerate(self.pasts):
+            if self._may_hide_state(past, slot, old, event, state):
+                self.repeated_steps.add((slot, before, choice))
+                values[index] = self._after_brief_state(
+                    past, values[index], slot, old, event, outcome
+                )
+        return state if tuple(values) == old.past else state._replace(past=_Advanced(values))
+
+    def _may_hide_state(
+        self, past: Past[Any], slot: int, old: NodeState, event: Event, state: NodeState
+    ) -> bool:
+        """Return whether `past` may have been active only inside the step from `old` to `state`."""
+        kind = self._kind(slot, state)
+        if past.is_active is None or not past.covers(kind):
+            return False
+        last = self._view(slot, state)
+        if past.is_active(last) or (old.status == UP and past.is_active(self._view(slot, old))):
+            return False
+        if event.kind not in ("deliver", "fire", "act", "start", "restart"):
+            return False
+        watched = {kind.happysim_fields[index] for index in last._happysim_at[2] if index >= 0}
+        process = self._processes[slot]
+        assert isinstance(process, NodeProcess)
+        handler = process.at(state).handler_for(event, old)
+        return handler is not None and not watched.isdisjoint(rewritten_fields(kind, handler))
 
     def _after_brief_state(
         self,
@@ -166,20 +193,8 @@ class PastUpdater:
         outcome: Outcome,
     ) -> Frozen:
         state = outcome.state
-        kind = self._kind(slot, state)
-        if past.is_active is None or not past.covers(kind):
-            return value
-        last = self._view(slot, state)
-        if past.is_active(last) or (old.status == UP and past.is_active(self._view(slot, old))):
-            return value
-        watched = {kind.happysim_fields[index] for index in last._happysim_at[2] if index >= 0}
         process = self._processes[slot]
         assert isinstance(process, NodeProcess)
-        if event.kind not in ("deliver", "fire", "act", "start", "restart"):
-            return value
-        handler = process.at(state).handler_for(event, old)
-        if handler is None or watched.isdisjoint(rewritten_fields(kind, handler)):
-            return value
         sending = [
             self._view(slot, state._replace(fields=fields))
             for sort, fields, _ in process.moments_of(old, event, outcome.choosing)

@@ -28,6 +28,10 @@ CHECK = 50
 SMALL_CALL = 64
 # The ordinary price of a check of a state covers this many evaluations.
 ORDINARY_EVALUATIONS = 4
+# What a call costs more on a node whose handlers wait, which also schedules its tasks.
+_WAITING_CALL = 60
+# The second run of a handler, in which a history variable looks for a state that it takes back.
+_REPEATED_CALL = 160
 # A call or a check gets through this many values in a microsecond.
 _VALUES_PER_WORK = 2
 # A value inside an adopted object costs as much as this many in fields.
@@ -88,6 +92,8 @@ class Surcharges:
         self._message_sizes: dict[int, int] = {}
         self._past_sizes: dict[object, int] = {}
         traitors = (node for node in tables.nodes if node.kind.happysim_is_traitor)
+        waiting = (node for node in tables.nodes if node.kind.happysim_routines is not None)
+        self._waiting = {tables.slot_of[node.name] for node in waiting}
         self._traitors = {tables.slot_of[node.name] for node in traitors}
 
     def __getstate__(self) -> dict[str, Any]:
@@ -130,11 +136,17 @@ class Surcharges:
         self, slot: int, state: int, cause: object, effects: Sequence[Effect] = ()
     ) -> None:
         """Charge `of_call` for each of `effects`, because a handler runs again for each outcome."""
-        if surcharge := self.of_call(slot, state, cause):
+        surcharge = self.of_call(slot, state, cause)
+        if slot in self._waiting:
+            surcharge += _WAITING_CALL
+        if surcharge:
             outcomes = sum(not effect.cost for effect in effects)
             self.total += surcharge * max(1, outcomes)
         if self._tables.pasts is not None:
+            repeated = self._tables.pasts.repeated_steps
             for effect in effects:
+                if repeated and (slot, state, effect.choice) in repeated:
+                    self.total += _REPEATED_CALL + surcharge
                 if effect.state >= 0 and effect.state != state and not effect.cost:
                     self._add_updates(slot, state, effect.state)
 

@@ -19,6 +19,7 @@ from happysim import (
     weakly_fair,
 )
 from happysim.content.freeze import freeze
+from happysim.invariants import single_leader_per_term
 from happysim.kernel.switch import VARIABLE
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.guided.guided_search import GuidedSearch, Options
@@ -29,7 +30,7 @@ from happysim.search.timing.searches import Guided, Live, Zones
 from happysim.spec.budget import Budget
 from happysim.spec.scenario import Bounds
 from happysim.worlds.past import Past
-from happysim.worlds.tables.surcharges import size_of
+from happysim.worlds.tables.surcharges import SMALL_CALL, size_of
 from tests.models.growing_journal import journal
 from tests.support.kernels import one_kernel
 
@@ -220,3 +221,53 @@ def test_a_large_history_variable_has_a_surcharge_and_a_small_one_none():
 
     assert surcharge(20) == surcharge(1)
     assert surcharge(LARGE) > LARGE
+
+
+@message
+class Flash:
+    pass
+
+
+class Blinker(Node):
+    is_lit: bool = False
+
+    @action
+    def blink(self, host):
+        self.is_lit = True
+        host.send(self.name, Flash())
+        self.is_lit = False
+
+    @on(Flash)
+    def see(self, host, sender, flash):
+        pass
+
+
+class Sleeper(Node):
+    @action
+    async def nap(self, host):
+        await host.sleep(1)
+
+
+def surcharge_of_action(kind, prop_of=None):
+    def scenario():
+        return World.of(kind("a"))
+
+    prop = prop_of(scenario) if prop_of else always(scenario)(lambda world: True)
+    search = CheckedSearch(with_history_variables(prop.scenario, [prop]), [prop], Bounds())
+    tables = search.tables
+    (world,) = search.starts.values()
+    state = world.state_number(0)
+    before = tables.surcharges.total
+    tables.surcharges.add_call(0, state, None, tables.own_effects(0, state)[0])
+    return tables.surcharges.total - before
+
+
+def test_a_call_costs_more_if_the_handlers_wait():
+    assert surcharge_of_action(Sleeper) > surcharge_of_action(Blinker) == 0
+
+
+def test_a_call_costs_more_if_a_history_variable_repeats_it():
+    def one_leader(scenario):
+        return single_leader_per_term(scenario, term=lambda node: 1, leads="is_lit")
+
+    assert surcharge_of_action(Blinker, one_leader) > SMALL_CALL
