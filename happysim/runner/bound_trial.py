@@ -7,7 +7,7 @@ compiled as if the user had pasted it, and is offered only if that check ends in
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from happysim.model.note import NoteKind
@@ -15,14 +15,24 @@ from happysim.runner.worker_searches import Search
 from happysim.search.explore import explore
 from happysim.search.vacuity.reached import Reached
 from happysim.spec.bounded_proof import NO_PROOF, BoundedProof, bounded_proof_of
-from happysim.spec.budget import Budget, FinalBudget, Outlook
+from happysim.spec.budget import Budget, FinalBudget, Outlook, Reserve
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Verdict
 from happysim.worlds.world import World
 
-# The part of the budget that the trial gets, on top of that budget.
+# The part of the budget that the trial gets.
 _PART = 1 / 8
+
+
+def reserve_for_trial(search: Search, budget: Budget) -> None:
+    """Let `search` leave a part of its `budget` to the trial, if that may follow."""
+
+    def is_needed(undecided: Sequence[Property]) -> bool:
+        return _suits_trial(search, undecided)
+
+    if any(prop.sort is Sort.QUIESCENT for prop in search.properties):
+        budget.reserves["bound"] = Reserve(_PART, is_needed)
 
 
 def with_tried_bound(report: Report, search: Search, budget: Budget) -> Report:
@@ -51,18 +61,22 @@ def with_tried_bound(report: Report, search: Search, budget: Budget) -> Report:
     return replace(report, verdicts=verdicts)
 
 
-def _is_worth_trying(report: Report, search: Search, budget: Budget) -> bool:
-    if report.stopped != "budget" or report.has_hung or report.has_failure or search.is_of_suite:
-        return False
-    if budget.is_capped or budget.earlier_work or report.scenario.tables.declared.timing:
+def _suits_trial(search: Search, undecided: Sequence[Property]) -> bool:
+    if search.is_of_suite or search.scenario.tables.declared.timing:
         return False
     # The search over sets of states has tried the small bounds for the sorts that it can check.
-    if not any(prop.sort is Sort.QUIESCENT for prop in report.undecided):
+    if not any(prop.sort is Sort.QUIESCENT for prop in undecided):
         return False
     # A bound may hide a livelock. Only the prover checks that its bound has room for a contest.
     if any(prop.sort.is_of_runs for prop in search.properties):
         return False
-    if Reached(search.properties).open_contests:
+    return not Reached(search.properties).open_contests
+
+
+def _is_worth_trying(report: Report, search: Search, budget: Budget) -> bool:
+    if report.stopped != "budget" or report.has_hung or report.has_failure:
+        return False
+    if budget.is_capped or budget.earlier_work or not _suits_trial(search, report.undecided):
         return False
     undecided = [report[prop] for prop in report.undecided]
     if not all(map(bounded_proof_of, undecided)):

@@ -14,7 +14,7 @@ from math import inf
 from typing import NamedTuple
 
 from happysim.kernel.contract import Exploration
-from happysim.runner.bound_trial import with_tried_bound
+from happysim.runner.bound_trial import reserve_for_trial, with_tried_bound
 from happysim.runner.finished_turns import collect_if_grown
 from happysim.runner.samples import as_sample
 from happysim.runner.stack_room import with_stack_room
@@ -140,10 +140,13 @@ def _turn(
         wants_proof = search.is_strict or search.limit("within") is not None
         budget = Budget(search.budget, wants_proof, limits.must_yield, on_overrun, on_pause)
         budget.replay_seconds = limits.replay_seconds
+        tries_bound = limits.seconds_left == inf  # A long check leaves its time to the jobs.
+        if tries_bound:
+            reserve_for_trial(search, budget)
         report = _explore(search, limits, progress, budget)
         if budget.has_yielded and report.stopped == "budget":
             report = replace(report, stopped="turn")
-        if limits.seconds_left == inf:  # A long check leaves its time to the jobs.
+        if tries_bound:
             report = with_tried_bound(report, search, budget)
         return as_sample(report, budget)
     report = _explore(search, limits, progress)

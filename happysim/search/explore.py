@@ -24,7 +24,7 @@ from happysim.search.stages.bounds import lost_bounds, validated_bounds, with_hi
 from happysim.search.stages.checkpoints import saving_checkpoints, with_checkpoint
 from happysim.search.stages.endless_runs import with_endless_runs
 from happysim.search.stages.exceptions import ExceptionStage
-from happysim.search.stages.finer_steps import with_finer_steps_tried
+from happysim.search.stages.finer_steps import reserve_for_second_search, with_finer_steps_tried
 from happysim.search.stages.follow_ups import (
     checked_for_history,
     sampled_beyond_bound,
@@ -138,6 +138,10 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     if any(map(continues_states, properties)):
         scenario = with_assumption(scenario, bounds.assuming)
 
+    tries_finer_steps = beyond_bound or needs_finer_steps
+    if tries_finer_steps:
+        reserve_for_second_search(scenario, bounds.budget)
+
     # 2 and 3. Search, and complete the report.
     exceptions = ExceptionStage(properties, bounds, progress, is_wanted=past_exceptions)
     with (
@@ -155,7 +159,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     # A program that can never terminate violates that property too.
     if endless := endless_run(report, bounds, _search_again):
         report = replace(report, verdicts={**report.verdicts, **endless})
-    if beyond_bound or needs_finer_steps:
+    if tries_finer_steps:
         report = with_finer_steps_tried(report, bounds, progress, _search_again, is_of_test)
     report = with_checkpoint(report, destinations)
 

@@ -28,7 +28,7 @@ from happysim.kernel.contract import Exploration
 from happysim.kernel.memory import default_budget_mib, used_mib
 from happysim.sandbox.watchdog import after_the_cap, interruptible, limit_reached
 from happysim.search.checked_search import Announcements, CheckedSearch, Progress
-from happysim.spec.budget import Decision, Outlook
+from happysim.spec.budget import Decision, FinalBudget, Outlook, Reserve
 from happysim.spec.exception_rule import note_work
 from happysim.spec.missing_proof import Growing
 from happysim.spec.property import Property
@@ -50,6 +50,9 @@ SMALL_PART = 1 / 64
 # The part of the default budget for a long greedy run. That takes two counters to about 4,000,
 # which is further than a breadth-first search gets with all of it.
 _LONG_RUN_PART = 1 / 32
+# The part for the other greedy runs and the fair run, which name what keeps growing. They are up to
+# five, each with an eightieth of the default budget.
+_ADVICE_PART = 1 / 16
 
 # Searches, and yields whenever it can pause.
 Turns = Generator[None, None, None]
@@ -148,6 +151,7 @@ class TurnLoop(ABC):
         """Search, and return the report."""
         try:
             with self.searching(), self.cleanup:
+                self._reserve_for_greedy_runs()
                 with suppress(_Stopped), closing(self.turns()) as turns:
                     for _ in turns:
                         self.pause()
@@ -158,6 +162,29 @@ class TurnLoop(ABC):
                 self._take_findings_after_cap()
         note_work(self.budget_work)
         return self.conclude()
+
+    def _reserve_for_greedy_runs(self) -> None:
+        budget = self.bounds.budget
+        if budget is None or isinstance(budget, FinalBudget):
+            return
+        reserves = {
+            "advice": Reserve(_ADVICE_PART, lambda _: self._will_name_growth()),
+            "long run": Reserve(_LONG_RUN_PART, lambda _: self._has_made_long_run()),
+        }
+        for name, reserve in reserves.items():
+            budget.reserves[name] = reserve
+            self.cleanup.callback(budget.reserves.pop, name, None)
+
+    def _has_made_long_run(self) -> bool:
+        """Return whether the long greedy run has used all of its work."""
+        return "long_growth" in vars(self) and not self.long_growth.may_be_finite
+
+    def _will_name_growth(self) -> bool:
+        """Return whether `_report_outlook` will make runs to name what keeps growing."""
+        if self._context.tables.declared.timing is None:
+            with suppress(SearchRestart):
+                return self.growth.local_states > 0 and not self.growth.may_be_finite
+        return False
 
     def _take_findings_after_cap(self) -> None:
         """Check the work that is done, because a search that the cap has cut may pass."""

@@ -474,6 +474,7 @@ class RunSeries:
         policy: Any = self.policy  # Only `Adversarial` gets that budget.
         properties = [self.properties[at] for at in undecided]
         work = policy.work_of(self.handled, self.costs)
+        budget.notes.update(self.approximations)
         if budget.decide(work, lambda: properties, lambda: Outlook.ENDLESS) is Decision.STOP:
             self.stopped = "budget"
             return True

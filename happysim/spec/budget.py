@@ -2,7 +2,8 @@
 
 An engine counts its work (`search/runs/work.py`), and calls `Budget.decide` between small turns.
 All rules for stopping and going on are in that method, so they are the same for every engine.
-A search goes on after its budget only if a sample would not pass.
+A search goes on after its budget only if a sample would not pass. It ends early if other work
+follows it; see `Reserve`.
 If a turn outlasts the cap on time, the watchdog ends it; see `Budget.hard_cap`.
 """
 
@@ -10,7 +11,7 @@ from __future__ import annotations
 
 import enum
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -91,6 +92,16 @@ class Overrun(NamedTuple):
     names: tuple[str, ...]
 
 
+class Reserve(NamedTuple):
+    """The `part` of a budget that its search leaves to work that follows it.
+
+    `is_needed` gets the undecided properties, and is asked once, when the search gets that far.
+    """
+
+    part: float
+    is_needed: Callable[[Sequence[Property]], bool]
+
+
 class BudgetSample(NamedTuple):
     """The `Note.detail` on an `Unknown` verdict that passes as sampled, within the default budget.
 
@@ -138,6 +149,8 @@ class Budget:
         has_yielded: Whether it has stopped only because of `must_yield`.
         earlier_work: The work of searches that have filled the memory, and that this one continues.
         faults: The names of the faults in the runs whose steps are not cached in the tables.
+        notes: The assumptions of those runs.
+        reserves: What may follow the search, by its name.
         hard_cap: When the watchdog ends a search that has not come to ask `decide`.
     """
 
@@ -158,6 +171,8 @@ class Budget:
     has_yielded: bool = field(default=False, init=False)
     earlier_work: int = field(default=0, init=False)
     faults: set[str] = field(default_factory=set, init=False)
+    notes: set[str] = field(default_factory=set, init=False)
+    reserves: dict[str, Reserve] = field(default_factory=dict, init=False)
     hard_cap: Cap = field(default_factory=Cap, init=False)
 
     def __post_init__(self) -> None:
@@ -178,6 +193,7 @@ class Budget:
         self._time_used = self._replay_caps
         self._next_reading = 0
         self._next_outlook = 1
+        self._has_reserved = False
         self.work, self.outlook, self._is_stopped = 0, Outlook.UNCLEAR, False
 
     @property
@@ -193,9 +209,18 @@ class Budget:
     @property
     def work_left(self) -> int:
         """The most work of the next turn: the rest of the budget, or after that all work so far."""
+        if self.work < self._unreserved_work:
+            return self._unreserved_work - self.work
         if self.work < self.limit:
             return self.limit - self.work
         return self.work
+
+    @property
+    def _unreserved_work(self) -> int:
+        """The work after which the reserves are asked whether they are needed."""
+        if self._has_reserved or self.wants_proof:
+            return self.limit
+        return round(self.limit * (1 - sum(reserve.part for reserve in self.reserves.values())))
 
     def is_out_of_time(self) -> bool:
         """Return whether the current turn has reached the cap on time, or a multiple of it."""
@@ -212,6 +237,8 @@ class Budget:
         if self._is_stopped:
             return Decision.STOP
         self._count(work)
+        if not (self._has_reserved or self.wants_proof) and work >= self._unreserved_work:
+            self._reserve([*undecided()])
         if self.used < 1:
             if self._awaits_run:
                 self._allow_first_cap(undecided())
@@ -232,6 +259,12 @@ class Budget:
         last_turn = self.hard_cap.used / self.cap_seconds - self._time_used
         is_long = last_turn > _STALLED_TURN * (1 - self._replay_caps)
         return is_long and self.work < _STALLED_WORK * self.limit
+
+    def _reserve(self, undecided: list[Property]) -> None:
+        """Take the reserves that are needed from `limit`."""
+        self._has_reserved = True
+        needed = [reserve for reserve in self.reserves.values() if reserve.is_needed(undecided)]
+        self.limit = max(1, round(self.limit * (1 - sum(reserve.part for reserve in needed))))
 
     def _allow_first_cap(self, undecided: Iterable[Property]) -> None:
         self._awaits_run = any(map(_needs_run, undecided))

@@ -16,6 +16,7 @@ from happysim.spec.budget import (
     FinalBudget,
     Outlook,
     Overrun,
+    Reserve,
 )
 from happysim.spec.witness import IS_COMPANION, IS_REQUIRED
 
@@ -134,3 +135,28 @@ def test_other_work_gets_a_pause_after_every_two_nominal_milliseconds():
     for work in 0, 1_999, 2_000, 3_999, 5_000, 6_999, 7_000:
         budget.decide(work, list, lambda: Outlook.UNCLEAR)
     assert pauses == [0, 2_000, 5_000, 7_000]
+
+
+def budget_with_reserves(**options):
+    budget = Budget(**options)
+    budget.reserves["needed"] = Reserve(0.2, lambda undecided: invariant in undecided)
+    budget.reserves["needless"] = Reserve(0.1, lambda undecided: False)
+    return budget
+
+
+def work_until_stop(budget, properties=(invariant,)):
+    for work in range(0, 100 * SECOND, SECOND):
+        if budget.decide(work, lambda: properties, lambda: Outlook.ENDLESS) is Decision.STOP:
+            return work / SECOND
+    return None
+
+
+def test_a_search_leaves_only_the_reserves_that_are_needed():
+    budget = budget_with_reserves(seconds=10)
+    assert work_until_stop(budget) == 8
+    assert not budget.is_capped
+
+
+def test_a_search_for_a_proof_or_a_run_leaves_no_reserve():
+    assert work_until_stop(budget_with_reserves(seconds=10, wants_proof=True)) == 10
+    assert work_until_stop(budget_with_reserves(seconds=10), (invariant, goal)) is None

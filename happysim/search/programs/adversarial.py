@@ -54,6 +54,7 @@ class _BudgetPart:
     def __init__(self, whole: Budget, ask_budget: Callable[[], Decision]) -> None:
         self._whole = whole
         self._ask_budget = ask_budget
+        self.notes = whole.notes
         self.work = 0
         self.undecided: Callable[[], list[Property]] | None = None
 

@@ -32,18 +32,25 @@ from happysim.model.program_form import (
 from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.programs.endless_runs import Search, endless_run
 from happysim.search.stages.past_exceptions import exception_in, without_proofs
-from happysim.spec.budget import SECOND, Budget, BudgetSample, FinalBudget, follow_up_budget
+from happysim.spec.budget import (
+    SECOND,
+    Budget,
+    BudgetSample,
+    FinalBudget,
+    Reserve,
+    follow_up_budget,
+)
 from happysim.spec.finer_scenario import finer_options, finer_options_in, with_finer_steps
 from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.missing_proof import MissingProof, Remedy
 from happysim.spec.policy import announcer_of, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
-from happysim.spec.scenario import Bounds, Turn
+from happysim.spec.scenario import Bounds, Scenario, Turn
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.spec.witness import is_companion
 
-# The part of the work of a sample that is added to it.
+# The work of the second search for each unit of the first, if that is a sample.
 _SHARE = 1 / 4
 # The part of a budget that may follow a proof. A session has hundreds of tests, and most of them
 # use a tiny part of theirs.
@@ -70,6 +77,18 @@ _ONLY_SAMPLED = DRAWS, SET_ORDERS
 # After a search that has ended and is no proof: the factor on its states, and so many more.
 _GROWTH = 4
 _SPARE_STATES = 1000
+
+
+def reserve_for_second_search(scenario: Scenario, budget: Budget | None) -> None:
+    """Let the first search of `scenario` leave a part of its `budget`, if a second will follow."""
+    if budget is None or finer_options(scenario):
+        return
+
+    def is_needed(undecided: Sequence[Property]) -> bool:
+        tables = scenario.tables
+        return any(map(_is_untried, (*tables.assumptions, *tables.held_fixed, *budget.notes)))
+
+    budget.reserves["second search"] = Reserve(_SHARE / (1 + _SHARE), is_needed)
 
 
 def with_finer_steps_tried(

@@ -149,7 +149,7 @@ def test_a_search_stops_although_it_is_deeper_than_the_greedy_run(names, monkeyp
 @pytest.mark.usefixtures("short_greedy_runs")
 def test_a_counter_whose_limit_only_the_long_run_sees_keeps_its_proof(stops):
     prop = counting(Counter, "ab", 80)
-    assert searched(prop)[prop].exhaustive
+    assert searched(prop, seconds=0.06)[prop].exhaustive
     assert not stops
 
 
