@@ -110,8 +110,13 @@ class Sandbox:
         """Return the order in which `caller` iterates over the set of the sorted `elements`."""
         return elements[::-1] if self.reverses(elements, caller) else elements
 
-    def see_set_order(self, elements: Iterable[object], caller: FrameType) -> None:
-        """Record that `caller` reads a built-in set of `elements`, which keeps Python's order."""
+    def see_set_order(
+        self, elements: Iterable[object], caller: FrameType, *, is_subclass: bool
+    ) -> None:
+        """Record that `caller` reads a set of `elements` that keeps Python's order.
+
+        That is a built-in set, or if `is_subclass`, an object of the user's or a library's class.
+        """
         if self.reverses_sets:
             self.reverses(elements, caller)
 

@@ -2,23 +2,31 @@
 
 A class written in C is iterated through a slot, which points to our method only while a program
 or an adopted object runs. The method itself stays for the whole check, because a change of it drops
-Python's caches.
+Python's caches. The slot of a subclass always looks the method up, once a check has begun.
 """
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import cache, partial
 from types import FrameType
 from typing import Any
 
-from happysim.sandbox.cpython import LISTS_READ_SETS_DIRECTLY, PythonSlots, attribute_writer
+from happysim.sandbox.cpython import (
+    LISTS_READ_SETS_DIRECTLY,
+    PythonSlots,
+    attribute_writer,
+    is_in_c,
+)
 from happysim.sandbox.direct_set_reads import DirectReads
 from happysim.sandbox.intercept import here
 from happysim.sandbox.patching import CALLS, PATCHES, Patch
 from happysim.sandbox.stacks import IN_PLACE_OF_C
 
+_SETS = (set, frozenset)
+# These sets report their own order.
+_OF_STABLE_SETS = "happysim.content.stable_set"
 _SET_ITER = set.__iter__
 _FROZENSET_ITER = frozenset.__iter__
 _SET_POP = set.pop
@@ -34,11 +42,13 @@ def _show_to_sandbox(elements: Any, caller: FrameType | None = None) -> None:
     By default that is the caller of the calling method.
     """
     kind = type(elements)
-    if (kind is not set and kind is not frozenset) or len(elements) < 2:
+    if not issubclass(kind, _SETS) or kind.__module__ == _OF_STABLE_SETS:
         return
     sandbox = here.sandbox
-    if sandbox is not None:
-        sandbox.see_set_order(_real_iterator(elements), caller or sys._getframe(2))
+    base: Any = set if issubclass(kind, set) else frozenset
+    if sandbox is not None and base.__len__(elements) > 1:
+        caller = caller or sys._getframe(2)
+        sandbox.see_set_order(_real_iterator(elements), caller, is_subclass=kind is not base)
 
 
 def _real_iterator(elements: Any) -> Iterator[Any]:
@@ -106,4 +116,19 @@ def install() -> None:
     """Let the methods of sets be ours whenever calls are intercepted."""
     for (kind, name), ours in _METHODS.items():
         read = partial(vars(kind).get, name)
-        PATCHES.add((kind, name), Patch(CALLS, read, attribute_writer(kind, name), read(), ours))
+        write = attribute_writer(kind, name)
+        if kind in _SETS and name.startswith("__"):
+            write = partial(_write_for_subclasses, write, kind, name)
+        PATCHES.add((kind, name), Patch(CALLS, read, write, read(), ours))
+
+
+def _write_for_subclasses(write: Callable[[Any], None], base: type, name: str, method: Any) -> None:
+    """Let `write` set the special `method` of `base`, and the subclasses inherit it as `name`."""
+    write(method)
+    if method is not _METHODS[base, name]:
+        return
+    for kind in base.__subclasses__():
+        if name not in vars(kind) and not is_in_c(kind):
+            # Python then recomputes the slot of this class and of its subclasses.
+            type.__setattr__(kind, name, method)
+            type.__delattr__(kind, name)

@@ -20,10 +20,12 @@ from happysim.model.adoption.adopted_polling import READINGS_MAX, Polling
 from happysim.model.adoption.seeded_hashes import has_seeded_hash
 from happysim.model.adoption.set_orders import (
     ELEMENTS_MAX,
+    Order,
     ignores_order,
     is_checked_code,
     is_reversed_at,
-    sees_varying_order,
+    order_of,
+    sees_order,
 )
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
@@ -332,11 +334,15 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
                     return list(order)
         return usual
 
-    def see_set_order(self, elements: Iterable[object], caller: FrameType) -> None:
+    def see_set_order(
+        self, elements: Iterable[object], caller: FrameType, *, is_subclass: bool
+    ) -> None:
         if not self._asks_host:
             return
         first = [*islice(elements, ELEMENTS_MAX)]
-        if sees_varying_order(first, caller):
+        # A stored one loses the order of insertion, which decides between colliding numbers.
+        is_fixed = _iterates_sorted(first) if is_subclass else order_of(first) is Order.FIXED
+        if not is_fixed and sees_order(caller):
             if all(type(element) in (str, bytes) for element in first):
                 self.seen_sets |= {frozenset(first)}
             self._note_hash_seed()

@@ -91,13 +91,11 @@ def is_checked_code(frame: FrameType) -> bool:
     return package != "happysim" and package not in sys.stdlib_module_names
 
 
-def sees_varying_order(elements: Iterable[object], caller: FrameType) -> bool:
-    """Return whether `caller` is user code that sees a varying order of the set of `elements`."""
+def sees_order(caller: FrameType) -> bool:
+    """Return whether `caller` is user code that sees the order of the set that it reads."""
     while caller.f_globals.get("__name__") in _HELPER_MODULES and caller.f_back is not None:
         caller = caller.f_back
-    if not is_checked_code(caller):
-        return False
-    return order_of(islice(elements, ELEMENTS_MAX)) is not Order.FIXED and not ignores_order(caller)
+    return is_checked_code(caller) and not ignores_order(caller)
 
 
 def ignores_order(frame: FrameType) -> bool:

@@ -45,7 +45,37 @@ CHOICES = {
     "early hash": lambda member, of=hash: of("key") % 3,
     "int hash": lambda member: hash((1, 2)) % 3,
     "first int": lambda member: next(iter(member.numbers)),
+    "first of subclass": lambda member: len(next(iter(member.peers))),
+    "listed subclass": lambda member: len([*member.peers].pop()),
+    "popped subclass": lambda member: len(member.peers.pop()),
+    "shown subclass": lambda member: len(repr(member.peers)),
+    "frozen subclass": lambda member: len(next(iter(Quorum("ab")))),
+    "overriding subclass": lambda member: len(next(iter(Counted("ab")))),
+    "colliding subclass": lambda member: next(iter(member.ports)) % 8,
+    "least of subclass": lambda member: min(member.peers),
+    "small subclass": lambda member: next(iter(Peers([1, 2]))),
 }
+
+
+SUBCLASSES = ["first of subclass", "listed subclass", "popped subclass", "shown subclass"]
+SUBCLASSES += ["frozen subclass", "overriding subclass", "colliding subclass"]
+
+
+class Peers(set):
+    pass
+
+
+class LivePeers(Peers):
+    pass
+
+
+class Quorum(frozenset):
+    pass
+
+
+class Counted(set):
+    def __iter__(self):
+        return super().__iter__()
 
 
 class Member:
@@ -53,6 +83,8 @@ class Member:
         self.names = {"a", "b", "c"}
         self.frozen = frozenset(self.names)
         self.numbers = {1, 2}
+        self.peers = LivePeers("abc")
+        self.ports = Peers([8, 0])
         self.how = how
         self.chosen = None
         self.outbox = []
@@ -103,6 +135,7 @@ def test_another_outcome_is_found_and_its_trace_replays(how, pytestconfig):
         ("popped built", agree.function),
         ("keys built", agree.function),
         ("star built", agree.function),
+        *((how, agree.function) for how in SUBCLASSES),
         ("shard", agree.function),
         ("early hash", agree.function),
         ("float id", differ),
@@ -118,7 +151,11 @@ def test_correct_code_passes_as_a_sample(how, condition):
 
 
 @pytest.mark.parametrize(
-    "how", ["least", "sorted", "first int", "least built", "first built int", "int hash"]
+    "how",
+    [
+        *("least", "sorted", "first int", "least built", "first built int", "int hash"),
+        *("least of subclass", "small subclass"),
+    ],
 )
 def test_an_order_that_cannot_differ_leaves_the_proof(how):
     assert check(agree.over(pair, how=how), by=bfs()).exhaustive

@@ -32,6 +32,10 @@ class Point:
     x: int
 
 
+class Names(set):
+    pass
+
+
 def names():
     return {"ann", "bob"}
 
@@ -67,6 +71,7 @@ FIRSTS = {
     "add": added_to_list,
     "sorted tie": lambda: sorted(names(), key=len),
     "text": lambda: f"{names()}",
+    "subclass": lambda: next(iter(Names(["ann", "bob"]))),
 }
 
 
