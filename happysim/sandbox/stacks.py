@@ -48,6 +48,17 @@ _WITH_RESULT = frozenset(
     | {"BINARY_SUBSCR", "BINARY_OP", "TO_BOOL", "UNARY_NOT", "SEND", "YIELD_VALUE", "RESUME"}
 )
 _WITHOUT_RESULT = ("STORE_ATTR", "STORE_SUBSCR", "DELETE_ATTR", "DELETE_SUBSCR", "POP_JUMP_")
+# The operators that may call a special method before any effect, and how many operands choose it.
+_OPERANDS = {
+    "BINARY_OP": 2,
+    "BINARY_SUBSCR": 2,
+    "COMPARE_OP": 2,
+    "CONTAINS_OP": 2,
+    "DELETE_SUBSCR": 2,
+    "STORE_SUBSCR": 2,
+    "LOAD_ATTR": 1,
+    "LOAD_METHOD": 1,
+}
 _GENERATORS = (types.GeneratorType, types.CoroutineType)
 _BUILTINS = (types.BuiltinFunctionType, types.MethodDescriptorType)
 # Functions in C that call one Python function, and keep nothing meanwhile.
@@ -108,7 +119,7 @@ def stack_state(
             raise Unreadable(f"a stack that is paused at the start of {code.co_qualname}")
         alive = site.alive
         if frame is traced:
-            alive = _tops(code)[frame.f_lasti] if is_inside_line else _top(frame)
+            alive = _tops(code)[site.offset] if is_inside_line else _top(frame)
         if inner is not None and not _is_clear(frame, site, inner):
             if not str(frame.f_globals.get("__name__")).startswith(_COLLECTS_ROWS):
                 hidden = _place(frames[frames.index(frame) :])
@@ -195,6 +206,21 @@ def operands(frame: FrameType, count: int) -> list[Any]:
     """
     top = _tops(frame.f_code).get(frame.f_lasti)
     return [...] * count if top is None else _slots(frame, top - count, top)
+
+
+def operand_addresses(frame: FrameType) -> list[int]:
+    """Return the `id` of each operand of the operator that `frame` is executing, if it is.
+
+    The operands themselves may have been released by now.
+    """
+    try:
+        site = _sites(frame.f_code).get(frame.f_lasti) if is_supported() else None
+    except Unreadable:
+        return []
+    if site is None or site.name not in _OPERANDS:
+        return []
+    top = _tops(frame.f_code)[site.offset]
+    return [word & ~1 for word in _words(frame, top - _OPERANDS[site.name], top)]
 
 
 def next_callee(frame: FrameType) -> Any:

@@ -27,6 +27,8 @@ def stack_values(threads: ThreadScheduler) -> list[Any]:
     for each in sorted(paused(threads), key=lambda each: each.number):
         values, hidden = each.strand.stack = each.strand.stack or read_stack(each)
         found += each, each.context, each.handled, *values
+        if each.is_at_operator:  # It may directly follow a call, whose point has the same stack.
+            found.append("operator")
         if hidden:
             # The builtin's hidden state cannot change until this thread runs again.
             found.append(each.last_step)

@@ -5,12 +5,16 @@ CPython can switch threads after a call of a class or of a function in C, so
 call, unless the rest of its line touches nothing that another thread could see. CPython's other
 switches, at the start of a function and at a backward jump, come with a line event.
 
+If an operator calls a function that is not traced, a point is before that operator. So
+`counts[key] += 1` can lose an update if the `__hash__` of `key` is written in Python.
+
 The calls are chosen in the source, because each version of Python adds calls of its own.
 """
 
 from __future__ import annotations
 
 import ast
+import dis
 import enum
 import inspect
 import sys
@@ -24,9 +28,10 @@ from typing import Any, NamedTuple
 from happysim.sandbox.code_observer import monitoring_tool
 from happysim.sandbox.cpython import instructions
 from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.patching import PATCHES
 from happysim.sandbox.source_files import parsed, source_at
-from happysim.sandbox.stacks import next_callee
+from happysim.sandbox.stacks import next_callee, operand_addresses, variables_of
 
 _MONITORING: Any = getattr(sys, "monitoring", None)
 _CALLS = ("CALL", "CALL_KW", "CALL_FUNCTION_EX")
@@ -34,6 +39,9 @@ _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 # Python compiles these to calls, which may end where a call in the source does.
 _HIDDEN_CALLS = (ast.GeneratorExp, ast.With, ast.AsyncWith, ast.Assert, ast.ClassDef)
 _SUSPENDS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
+_TUPLES_CACHE_HASHES = sys.version_info >= (3, 14)
+# A run uses their classes in place of those in C.
+_STAND_FOR_C = frozenset({"_pyio", "asyncio.futures", "asyncio.tasks"})
 _KNOWN_MAX = 10_000
 
 
@@ -91,6 +99,36 @@ def callee_of(frame: FrameType) -> Callee:
     if type(callee) is not FunctionType:
         return Callee.IN_C
     return Callee.SUSPENDED if callee.__code__.co_flags & _SUSPENDS else Callee.FUNCTION
+
+
+def starts_operator(frame: FrameType, caller: FrameType) -> bool:
+    """Return whether an operator in `caller` has called `frame`, also in a real process.
+
+    Only code of the standard library counts, and the methods that `dataclasses` has generated.
+    """
+    operands = operand_addresses(caller)
+    if not operands:
+        return False
+    code = frame.f_code
+    if owner_of_file(code.co_filename) not in (Owner.PYTHON, Owner.GENERATED):
+        return False
+    if frame.f_globals.get("__name__") in _STAND_FOR_C:
+        return False
+    # A tuple or a list calls these on its elements, which are not operands.
+    if code.co_name == "__eq__" or (code.co_name == "__hash__" and _hashes_again(caller)):
+        return True
+    # The release of an operand may call a finalizer, and the first use of a module its loader.
+    if code.co_name in ("__del__", "__getattr__") or code.co_flags & _SUSPENDS:
+        return False
+    arguments = variables_of(frame).values()
+    # Only Python 3.11 runs code to find a member of an enum in its class.
+    return any(id(each) in operands and not issubclass(type(each), type) for each in arguments)
+
+
+def _hashes_again(frame: FrameType) -> bool:
+    """Return whether the operator in `frame` hashes the elements of a tuple in every run."""
+    is_new = frame.f_code.co_code[frame.f_lasti - 2] == dis.opmap["BUILD_TUPLE"]
+    return is_new or not _TUPLES_CACHE_HASHES
 
 
 def _find_points(code: CodeType, source: str) -> Points:

@@ -43,7 +43,13 @@ from happysim.programs.heap.isolated_modules import is_isolated, is_own
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.tasks import eager_task
-from happysim.programs.threads.inside_lines import Callee, callee_of, points_of, trace_points
+from happysim.programs.threads.inside_lines import (
+    Callee,
+    callee_of,
+    points_of,
+    starts_operator,
+    trace_points,
+)
 from happysim.programs.threads.job_races import JobRaces
 from happysim.programs.threads.shared_lines import SharedLines
 from happysim.programs.threads.strand import HANG_SECONDS, Gone, Hangs
@@ -508,10 +514,37 @@ class ThreadScheduler:
 
     def _trace_call(self, frame: FrameType, event: str, argument: object) -> Any:
         # This runs at every call, and reading `f_code` is slow because it calls the audit hook.
-        if _is_never_traced(frame.f_globals.get("__name__")):
-            return None
-        is_traced = is_own(self.loop.config.ownership, frame) or _is_container_method(frame)
-        return self._trace_line if is_traced or _is_of_command_line(frame) else None
+        if not _is_never_traced(frame.f_globals.get("__name__")):
+            is_traced = is_own(self.loop.config.ownership, frame) or _is_container_method(frame)
+            if is_traced or _is_of_command_line(frame):
+                return self._trace_line
+        if self.preemptions < self.loop.config.preemptions:
+            caller = frame.f_back
+            if caller is not None and caller.f_trace is not None:
+                self._trace_operator(frame, caller)
+        return None
+
+    def _trace_operator(self, frame: FrameType, caller: FrameType) -> None:
+        """Let the scheduler preempt `caller`, if `frame` is the first call of an operator in it."""
+        me = self.current
+        if me is None or not starts_operator(frame, caller):
+            return
+        place = id(caller), caller.f_lasti
+        if place == me.last_operator:
+            return
+        me.last_operator = place
+        if not self._preempts_inside_lines:
+            if INSIDE_LINES in self.loop.config.left_out and self._may_preempt():
+                self.loop.note(_ONLY_BETWEEN_LINES)
+        elif self._is_preempted_inside_line(caller):
+            me.is_at_operator = True
+            self._pause_inside_line(caller, me)
+            me.is_at_operator = False
+
+    def _pause_inside_line(self, frame: FrameType, me: ProgramThread) -> None:
+        me.traced, me.is_inside_line = frame, True
+        self._pause(me, _always, Wait.TURN)
+        me.traced, me.is_inside_line = None, False
 
     def _trace_line(self, frame: FrameType, event: str, argument: object) -> Any:
         me = self.current
@@ -523,6 +556,7 @@ class ThreadScheduler:
             elif event == "return" and self._calling:
                 self._trace_return(frame)
             return self._trace_line
+        me.last_operator = None
         if self._preempts_inside_lines:
             self._watch_calls(frame)
         why = self._preemption(frame)
@@ -561,14 +595,12 @@ class ThreadScheduler:
         points, offset = points_of(frame), frame.f_lasti
         if offset in points.after_calls:
             callee = self._calling.pop(id(frame), Callee.SUSPENDED)
-            if callee is not Callee.SUSPENDED and self._is_preempted_after_call(frame):
-                me.traced, me.is_inside_line = frame, True
-                self._pause(me, _always, Wait.TURN)
-                me.traced, me.is_inside_line = None, False
+            if callee is not Callee.SUSPENDED and self._is_preempted_inside_line(frame):
+                self._pause_inside_line(frame, me)
         if offset in points.calls:
             self._calling[id(frame)] = callee_of(frame)
 
-    def _is_preempted_after_call(self, frame: FrameType) -> bool:
+    def _is_preempted_inside_line(self, frame: FrameType) -> bool:
         if self.preemptions == self.loop.config.preemptions or not self._may_preempt():
             return False
         is_late = self._lines[id(frame.f_code), frame.f_lineno] > _POLLING_AFTER

@@ -38,7 +38,7 @@ class ProgramThread:
 
     # Its stack is hashed by `fingerprint.py`.
     happysim_unhashed = (
-        *("strand", "wake", "timer", "traced", "is_inside_line"),
+        *("strand", "wake", "timer", "traced", "is_inside_line", "is_at_operator", "last_operator"),
         *("context", "handled", "last_step"),
     )
 
@@ -67,8 +67,12 @@ class ProgramThread:
     traced: FrameType | None = None
     context: Context | None = None
     handled: BaseException | None = None
-    # Whether the frame `traced` is paused after a call, and not before a line.
+    # Whether the frame `traced` is paused inside a line, and not before one.
     is_inside_line = False
+    # Whether that is before an operator, and not after a call.
+    is_at_operator = False
+    # The `id` of the frame and the offset of the operator in this line that last had a point.
+    last_operator: tuple[int, int] | None = None
 
     def __init__(self, number: int, face: threading.Thread, body: Callable[[], None]) -> None:
         self.number, self.face = number, face

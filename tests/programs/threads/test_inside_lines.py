@@ -1,7 +1,10 @@
-"""A thread is preempted inside a line only where CPython can: after a call into C."""
+"""A thread is preempted inside a line only where CPython can: at the start or end of a call."""
 
+import enum
 import threading
 from contextlib import suppress
+from dataclasses import dataclass
+from fractions import Fraction
 
 import pytest
 
@@ -10,9 +13,32 @@ from happysim import World, bfs, check, no_deadlock, program
 pytestmark = pytest.mark.usefixtures("finer_steps")
 
 
+class Kind(enum.Enum):
+    READ = 1
+
+
+class Level(enum.IntEnum):
+    LOW = 1
+
+
+@dataclass(frozen=True)
+class Key:
+    name: str
+
+
+class Token:
+    pass
+
+
+KEY = Key("k")
+TOKEN = Token()
+ONE = Fraction(1)
+
+
 class Counter:
     def __init__(self):
         self.hits = {"k": 0}
+        self.by_key = dict.fromkeys([Kind.READ, (0, Kind.READ), KEY, Level.LOW, TOKEN], 0)
         self.lock = threading.Lock()
         self.is_plain = True
 
@@ -95,6 +121,47 @@ def in_one_line(counter):
     if (seen := counter.hits.get("k")) >= 0: counter.hits["k"] = seen + 1  # fmt: skip  # noqa: E701
 
 
+def by_enum(counter):
+    counter.by_key[Kind.READ] += 1
+
+
+def by_tuple_with_enum(counter):
+    counter.by_key[0, Kind.READ] = counter.by_key[0, Kind.READ] + 1
+
+
+def by_dataclass(counter):
+    counter.by_key[KEY] += 1
+
+
+def add_fraction(counter):
+    counter.hits["k"] += ONE
+
+
+def add_value_of_enum(counter):
+    counter.hits["k"] += Kind.READ.value
+
+
+def by_int_enum(counter):
+    counter.by_key[Level.LOW] += 1
+
+
+def by_identity(counter):
+    counter.by_key[TOKEN] += len({TOKEN}) if not counter.is_plain else 1
+
+
+def by_enum_under_lock(counter):
+    with counter.lock:
+        counter.by_key[Kind.READ] += 1
+
+
+def enum_before_read(counter):
+    counter.hits["k"] = Kind.READ.value + counter.hits["k"]
+
+
+def add_member(counter):
+    counter.hits["k"] += Level.LOW
+
+
 def finish(coroutine):
     with suppress(StopIteration):
         coroutine.send(None)
@@ -146,7 +213,7 @@ def twice(add):
     thread.start()
     add(counter)
     thread.join()
-    assert counter.hits["k"] == 2
+    assert counter.hits["k"] + sum(counter.by_key.values()) == 2
 
 
 def verdict_of(add, **options):
@@ -155,8 +222,10 @@ def verdict_of(add, **options):
 
 RACY = [get_and_store, add_result, stale_operand, call_in_getter, after_init, in_property]
 RACY += [in_awaited_call, in_comprehension, after_generator, in_argument, in_lambda, in_one_line]
+RACY += [by_enum, by_tuple_with_enum, by_dataclass, add_fraction, add_value_of_enum]
 ATOMIC = [under_lock, without_call, call_before_read, call_not_made, plain_getter]
 ATOMIC += [plain_awaited_call, new_generator, plain_argument, plain_comprehension]
+ATOMIC += [by_int_enum, by_identity, by_enum_under_lock, enum_before_read, add_member]
 
 
 @pytest.mark.parametrize("add", RACY)
@@ -171,5 +240,16 @@ def test_an_update_that_cpython_cannot_lose_is_proved(add):
 
 def test_a_written_preemption_proves_no_more_than_the_default():
     assert verdict_of(get_and_store, preemptions=1).broken
+    assert verdict_of(by_enum, preemptions=1).broken
     assert verdict_of(under_lock, preemptions=1).holds
     assert verdict_of(get_and_store, preemptions=0).holds
+
+
+def test_a_tuple_that_only_the_first_run_hashes_changes_no_schedule():
+    key = (0, Kind.READ)
+
+    def add(counter):
+        with counter.lock:
+            counter.by_key[key] += 1
+
+    assert verdict_of(add, preemptions=2).holds
