@@ -28,6 +28,7 @@ _NEEDED_FOR = {
     "lies": "a sync that changes the disk",
     "stales": "a sync that changes the disk",
     "rots": "a durable field",
+    "fills": "a call of host.sync() by a node that may crash",
     "misdirects": "a synced write to a durable list that has other elements",
 }
 

@@ -54,6 +54,8 @@ def result_of(
     else:
         after = state
 
+    if host._syncs:
+        process.site.syncing.add(name)
     picks = tuple(host._picks) if host._picks else ()
     # From its progress, `crash_points.py` derives the steps that crash inside this handler.
     may_crash = process._has_crash_points and (

@@ -31,7 +31,7 @@ def unused_code_doubts(
         return
     yield from idle_option_doubts(report, starts[0])
     is_complete = _has_seen_runs_in_bound(report, passing, bounds, starts[0])
-    yield from disk_fault_doubts(report, starts[0].tables, is_complete)
+    yield from disk_fault_doubts(report, starts[0], is_complete)
     # Each scenario of a suite tests only a part of the code, and `required.py` looks at them all.
     if starts[0].tables.has_programs or is_of_suite(report.scenario):
         return

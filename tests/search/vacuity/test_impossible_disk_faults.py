@@ -2,11 +2,15 @@
 
 import asyncio
 import os
+from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from happysim import (
+    DiskFull,
     Faults,
     Node,
     World,
@@ -169,3 +173,95 @@ def test_a_program_must_be_able_to_have_it(main, folder, syncs, budget, is_possi
         assert "No space left" in check(prop).reason
     else:
         assert waivers_of(prop) == (set() if is_possible else {f"unused:{budget}"})
+
+
+class Writer(Node):
+    how: str
+    count: int = durable(0)
+
+    @action(when=lambda self: self.count < 2)
+    def write(self, host):
+        self.count += 1
+        if self.how == "late" and self.count == 2:
+            host.sync()
+        elif self.how == "catches":
+            with suppress(DiskFull):
+                host.sync()
+
+
+class Retrier(Node):
+    count: int = durable(0)
+
+    @action(when=lambda self: self.count < 2)
+    async def write(self, host):
+        self.count += 1
+        await host.sleep(1)
+        host.sync()
+
+
+def filled(how, allows=()):
+    writer = Retrier("s") if how == "waits" else Writer("s", how)
+    return World.of(writer, Writer("t", "never"), faults=Faults(fills=1), allows=list(allows))
+
+
+@pytest.mark.parametrize("by", [None, bfs()])
+@pytest.mark.parametrize(
+    ("how", "allows", "waivers"),
+    [
+        ("never", (), {"unused:fills"}),
+        ("never", ("unused:fills",), set()),
+        ("late", (), set()),
+        ("catches", (), set()),
+        ("waits", (), set()),
+    ],
+)
+def test_a_full_disk_needs_a_sync(how, allows, waivers, by):
+    prop = always(filled, how=how, allows=allows)(lambda world: world["s"].count <= 2)
+    assert waivers_of(prop, by=by) == waivers
+
+
+class Starter(Counter):
+    def on_start(self, host):
+        host.sync()
+
+    @action(when=lambda self: not self.count)
+    def add(self, host):
+        self.count = 1
+
+
+@pytest.mark.parametrize(("crashes", "waivers"), [(0, {"unused:fills"}), (1, set())])
+def test_only_a_restart_can_sync_in_on_start_with_a_full_disk(crashes, waivers):
+    def scenario():
+        return World.of(Starter("s"), faults=Faults(crashes=crashes, fills=1))
+
+    assert waivers_of(always(scenario)(lambda world: world["s"].count != 2)) == waivers
+
+
+@dataclass(frozen=True)
+class Flusher:
+    def flush(self, host):
+        host.sync()
+
+
+class Delegator(Node):
+    store: Any
+    count: int = durable(0)
+
+    @action()
+    def add(self, host):
+        self.count += 1
+        if self.count == 50:
+            self.store.flush(host)
+
+
+@pytest.mark.parametrize(
+    ("node", "waivers"),
+    [
+        (lambda: LateList("s"), {"unused:fills"}),
+        (lambda: Counter("s"), set()),
+        (lambda: Delegator("s", Flusher()), set()),
+    ],
+)
+def test_the_code_of_a_node_decides_on_a_full_disk_in_a_sample(node, waivers):
+    prop = always(lambda: World.of(node(), faults=Faults(fills=1)))(lambda w: w["s"].name == "s")
+    assert waivers_of(prop, max_worlds=3) == waivers
