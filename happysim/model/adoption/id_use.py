@@ -3,27 +3,23 @@
 This is a metamorphic test. The call is repeated on two copies, one of which has the mirror image of
 each id (`unique_ids.py`). If ids are only stored, sent and compared for equality, the outcomes are
 mirror images too. Anything else, such as a tie that the greater id wins, leaves no proof.
+A branch that both ids skip is found by `id_reads.py`.
 """
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from functools import lru_cache
 from typing import Any, Protocol
 
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError
 from happysim.model.adoption.connected_calls import RUNNING, Effects
-from happysim.model.adoption.set_orders import is_checked_code
+from happysim.model.adoption.id_reads import reads_inside_ids
 from happysim.model.adoption.unique_ids import mirrored
-from happysim.sandbox.intercept import here
 from happysim.sandbox.panics import exception_or_panic
 
 _LEAVES = (Snapshot,)
-# The methods of `UUID` that compute with its number, unlike those that copy or format it.
-_NUMERIC = frozenset({"__int__", "__lt__", "__le__", "__gt__", "__ge__"})
 
 
 class Repeat(Protocol):
@@ -41,7 +37,7 @@ def depends_on_ids(
     """
     try:
         target = _snapshot(before())
-        with _numeric_reads() as reads:
+        with reads_inside_ids() as reads:
             plain = _outcome(repeat, target, given, drawn, _unchanged)
         return bool(reads) or plain != _outcome(repeat, target, given, drawn, mirrored)
     except exception_or_panic():  # Other ids raise, or the call cannot be repeated on a copy.
@@ -96,26 +92,3 @@ def _changed_tree(tree: Any, change: Callable[[Any], Any]) -> Any:
 
 def _unchanged(atom: Any) -> Any:
     return atom
-
-
-@contextmanager
-def _numeric_reads() -> Iterator[list[str]]:
-    """Collect the functions that use a `UUID` as a number, which one other value may not reveal."""
-    reads: list[str] = []
-    kind = getattr(sys.modules.get("uuid"), "UUID", None)
-    if kind is None or "__getattribute__" in vars(kind):
-        yield reads
-        return
-
-    def read(uuid: Any, name: str) -> Any:
-        if name == "int" and here.sandbox is not None:
-            reader = sys._getframe(1)
-            if reader.f_code.co_name in _NUMERIC or is_checked_code(reader):
-                reads.append(reader.f_code.co_name)
-        return object.__getattribute__(uuid, name)
-
-    kind.__getattribute__ = read
-    try:
-        yield reads
-    finally:
-        del kind.__getattribute__

@@ -1,9 +1,13 @@
 """A random id leaves a proof only if an unmodified object uses it as nothing but an identity."""
 
 import json
+import logging
+import pickle
+import re
 import secrets
 import uuid
 import zlib
+from dataclasses import dataclass
 from typing import Any
 
 import pytest
@@ -35,6 +39,52 @@ WINS = {
     "number": lambda own, other: other.int % 1000 == 0,
     "checksum": lambda own, other: zlib.crc32(other.encode()) % 1000,
 }
+
+# Few ids take these branches, so neither an id nor its mirror image does.
+RARE = {
+    "prefix": ("text", lambda own, other: other.startswith("000")),
+    "prefix after a label": ("short", lambda own, other: other.startswith("req-000")),
+    "suffix": ("token", lambda own, other: other.endswith(("000", "111"))),
+    "slice": ("hex", lambda own, other: other[:3] == "000"),
+    "computed slice": ("hex", lambda own, other: other[len(own) - 3 :] == "000"),
+    "items": ("bytes", lambda own, other: other[0] == other[1] == 0),
+    "substring": ("text", lambda own, other: "00000" in other),
+    "separator": ("bytes", lambda own, other: len(other.split(b"\r\n")) > 1),
+    "bound": ("hex", lambda own, other: other < "000" or other > "fff"),
+    "parsed": ("hex", lambda own, other: int(other, 16) % 1000 == 0),
+    "loop": ("hex", lambda own, other: all(digit == "0" for digit in other)),
+    "digits": ("hex", lambda own, other: other.isdigit()),
+    "pattern": ("text", lambda own, other: bool(re.match("000", other))),
+    "rare checksum": ("hex", lambda own, other: zlib.crc32(other.encode()) % 1000 == 0),
+    "field": ("uuid", lambda own, other: other.time_low % 1000 == 0),
+    "hash": ("uuid", lambda own, other: hash(other) % 1000 == 0),
+    "new id": ("uuid", lambda own, other: uuid.uuid4().hex.startswith("000")),
+}
+
+
+@dataclass(frozen=True)
+class Request:
+    id: str
+
+
+def stores(own, other):
+    held = {}
+    held.setdefault(other, []).append(Request(other))
+    logging.getLogger(__name__).debug("got %s", other)
+    return own in held or Request(own) in {*held[other]} or str(KeyError(other)) == own
+
+
+# These treat all ids alike.
+ALIKE = {
+    "label": ("short", lambda own, other: not other.startswith("req-") or other[:3] != "req"),
+    "without label": ("short", lambda own, other: other[4:] == own.removeprefix("req-")),
+    "joined": ("text", lambda own, other: f"lock:{other}".split(":")[1].strip() == own),
+    "in a line": ("token", lambda own, other: own in "got " + other or ":" in other),
+    "encoded": ("text", lambda own, other: json.loads(json.dumps(other).encode()) == own),
+    "parsed again": ("text", lambda own, other: uuid.UUID(other) == uuid.UUID(own)),
+    "stored": ("hex", stores),
+}
+WINS |= {name: wins for name, (_, wins) in (RARE | ALIKE).items()}
 
 
 class Bidder:
@@ -113,6 +163,19 @@ def test_correct_code_that_computes_with_an_id_passes_as_a_sample(form, wins):
     assert any("random id" in note for note in (*report.notes, *report[prop].notes))
 
 
+@pytest.mark.parametrize("wins", RARE)
+def test_a_rare_branch_on_an_id_leaves_no_proof(wins):
+    prop = a_never_loses.over(auction, form=RARE[wins][0], wins=wins)
+    report = explore(prop.scenario, prop, by=bfs())
+    assert not report[prop].holds
+    assert report.has_failure or gate.passes(report, prop)
+
+
+@pytest.mark.parametrize("wins", ALIKE)
+def test_the_text_around_an_id_leaves_the_proof(wins):
+    assert check(a_never_loses.over(auction, form=ALIKE[wins][0], wins=wins), by=bfs()).exhaustive
+
+
 class Ledger:
     def __init__(self):
         self.entries = {str(uuid.uuid4()): "first"}
@@ -154,3 +217,9 @@ def test_an_order_that_only_a_property_sees_is_varied(latest):
 def test_an_adopted_object_that_only_keeps_and_encodes_ids_is_proved():
     prop = always(office)(lambda world: world["a"].ledger.count() <= 2)
     assert check(prop, by=bfs()).exhaustive
+
+
+def test_an_id_that_another_process_has_drawn_leaves_no_proof():
+    ledger = pickle.loads(pickle.dumps(adopt(Ledger)))
+    prop = always(lambda: World.of(Clerk("a", ledger)))(lambda w: w["a"].ledger.count() <= 2)
+    assert check(prop, by=bfs()).is_sampled
