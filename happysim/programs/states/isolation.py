@@ -308,6 +308,11 @@ class Isolation:
         """Return the mutable locations that differ from their initial values, with their values."""
         return self._scanner.changed()
 
+    @property
+    def ever_changed(self) -> set[Place]:
+        """The locations that some run has changed, except those that `fresh` changes."""
+        return self._restored.difference(self._holders, self._modules_with_id)
+
     def swap(self, wanted: Changed) -> Changed:
         """Enter or leave a run: apply the changes `wanted`, and return the previous changes."""
         is_stale = not wanted.is_outside and wanted.version != self.version

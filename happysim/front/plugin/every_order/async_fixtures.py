@@ -16,6 +16,7 @@ import inspect
 import threading
 from collections.abc import Callable, Generator, Iterable
 from dataclasses import dataclass, field, replace
+from dis import Instruction
 from functools import lru_cache, partial
 from itertools import count, dropwhile
 from types import CodeType, MethodType
@@ -179,7 +180,7 @@ def evict_real_values(item: pytest.Function) -> None:
         for each in definitions:
             if each.cached_result is None or _is_deferred(value := each.cached_result[0]):
                 continue
-            function = _unwrapped(vars(each).get(DECLARED, each.func))
+            function = declared_function(each)
             is_tied = _is_own(function, item) and event_loops.is_tied_to_real_io(value)
             if _is_async(function) or is_tied or isinstance(value, asyncio.AbstractEventLoop):
                 each.finish(item._request)  # type: ignore[arg-type]
@@ -220,36 +221,48 @@ def _asserts_at_its_end(function: Any) -> bool:
 
 @lru_cache(maxsize=1024)
 def _asserts_after_yield(code: CodeType) -> bool:
-    steps = dropwhile(lambda step: step.opname != "YIELD_VALUE", instructions(code))
-    return any(
-        step.argval == "fail" or "assert" in f"{step.opname} {step.argrepr}".lower()
-        for step in steps
-        if step.opname != "LOAD_CONST"
-    )
+    return any(map(_is_assertion, _steps_after_yield(code)))
 
 
-def checking_teardowns(item: pytest.Function) -> list[str]:
-    """Return the wider fixtures of `item` whose teardown checks something, outside the runs.
+def _steps_after_yield(code: CodeType) -> Iterable[Instruction]:
+    return dropwhile(lambda step: step.opname != "YIELD_VALUE", instructions(code))
 
-    They are not deferred, because such a check may be about several tests.
+
+def _is_assertion(step: Instruction) -> bool:
+    if step.opname == "LOAD_CONST":
+        return False
+    return step.argval == "fail" or "assert" in f"{step.opname} {step.argrepr}".lower()
+
+
+def _is_raise(step: Instruction) -> bool:
+    return step.opname == "RAISE_VARARGS" and bool(step.arg)
+
+
+def has_check(code: CodeType) -> bool:
+    """Return whether `code` asserts or raises. In a generator, only its teardown counts."""
+    is_generator = code.co_flags & inspect.CO_GENERATOR
+    steps = _steps_after_yield(code) if is_generator else instructions(code)
+    return any(_is_assertion(step) or _is_raise(step) for step in steps)
+
+
+def wider_fixtures(item: pytest.Function) -> dict[str, Any]:
+    """Return the user's fixtures of `item` that are torn down after it, outside the runs.
+
+    They are not deferred, because a check in such a teardown may be about several tests.
     """
-    found = []
+    found = {}
     for name, definition in item._request._fixture_defs.items():
         result = definition.cached_result
         if definition.scope == "function" or result is None or _is_deferred(result[0]):
             continue
-        function = _unwrapped(vars(definition).get(DECLARED, definition.func))
-        if not (_is_own(function, item) and inspect.isgeneratorfunction(function)):
-            continue
-        if _asserts_at_its_end(function) or _raises_after_yield(function.__code__):
-            found.append(name)
+        if _is_own(declared_function(definition), item):
+            found[name] = definition
     return found
 
 
-@lru_cache(maxsize=1024)
-def _raises_after_yield(code: CodeType) -> bool:
-    steps = dropwhile(lambda step: step.opname != "YIELD_VALUE", instructions(code))
-    return any(step.opname == "RAISE_VARARGS" and step.arg for step in steps)
+def declared_function(definition: Any) -> Any:
+    """Return the function of the fixture `definition`, without the wrappers of plugins."""
+    return _unwrapped(vars(definition).get(DECLARED, definition.func))
 
 
 def repeats_fixtures(item: pytest.Function) -> bool:

@@ -14,15 +14,18 @@ import os
 import threading
 import types
 import weakref
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Iterable, Iterator
 from contextvars import Context
 from functools import cached_property, partial
-from itertools import count
+from itertools import chain, count
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from happysim.front.plugin.every_order.kept_files import changed_paths, keep_file
+from happysim.front.plugin.every_order.lost_effects import Lost
 from happysim.programs.clock import EXACTLY
 from happysim.programs.heap.changes import differ
 from happysim.programs.heap.patches import Environment
@@ -30,11 +33,12 @@ from happysim.programs.heap.places import Attributes, Entries, Held, OfThread, P
 from happysim.programs.shims.files.overlay import is_below
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Changed
-from happysim.sandbox.cpython import ATOMS, is_in_c
+from happysim.sandbox.cpython import ATOMS, base_in_c, dict_of, is_in_c
 from happysim.sandbox.patching import ORIGINALS
 
 # A virtual clock that has advanced by at most this is not ahead of the real one after a search.
 _NO_LEAD_US = 5000
+_STARTED_MOCKS = "_active_patches"
 # All runs share these.
 _SHARED = (type, types.ModuleType, types.CodeType, logging.Logger)
 # The classes in C that are hashed by address or not at all, and work outside the run as inside.
@@ -73,7 +77,7 @@ class Effects:
         Files can be kept only below pytest's folder `temporary`.
         """
         disk = self._instance.sandbox.disk
-        paths = [] if disk is None else changed_paths(disk.overlay)
+        paths = self._paths
         if not all(temporary and is_below(path, str(temporary)) for path in paths):
             return False
         if self._depends_on_run or not self._are_objects_portable:
@@ -87,6 +91,39 @@ class Effects:
             _keep_patch(place, held)
         self._isolation.advance_counters(self._start)
         return True
+
+    def as_lost(self) -> Lost:
+        """Return the effects, which have not been kept, without those that a teardown undoes."""
+        undone = list(self._temporary_patches())
+        patches = []
+        for place, held in self._patches.items():
+            if held and type(held[0]) is Environment:
+                if not any(owner is os.environ for owner, _ in undone):
+                    patches.append("environ")
+            elif type(place.owner) is pytest.MonkeyPatch or place.name == _STARTED_MOCKS:
+                continue
+            elif place.name not in (name for _, name in undone):
+                patches.append(place.name or "logging")  # Only lists of loggers have no name.
+        changes = {}
+        for place, held in self._changes.items():
+            keys = [key for owner, key in undone if _is_in(owner, place)]
+            changes[place] = _with_old_values(place, held, keys) if keys else held
+        changes = {place: held for place, held in changes.items() if differ(held, place.read())}
+        return Lost(changes, patches, self._paths)
+
+    def _temporary_patches(self) -> Iterator[tuple[Any, Any]]:
+        """Yield the owner and the key of each patch by `monkeypatch`, or by a started mock."""
+        for place, held in self._patches.items():
+            if type(place.owner) is pytest.MonkeyPatch:
+                yield from ((owner, key) for owner, key, _ in chain(*held))
+            elif place.name == _STARTED_MOCKS:
+                started = (each for each in chain(*held) if hasattr(each, "attribute"))
+                yield from ((getattr(each, "target", None), each.attribute) for each in started)
+
+    @cached_property
+    def _paths(self) -> list[str]:
+        disk = self._instance.sandbox.disk
+        return [] if disk is None else changed_paths(disk.overlay)
 
     @property
     def _has_threads(self) -> bool:
@@ -102,12 +139,33 @@ class Effects:
             return True
         if sandbox.locks.held or any(items for items, _ in sandbox.locks.queues.values()):
             return True
-        if sandbox.identified or (sandbox.disk is not None and sandbox.disk.open):
+        if sandbox.disk is not None and sandbox.disk.open:
             return True
         # The run's list of started mocks lacks those of its fixtures, which could then not stop.
-        if any(place.name == "_active_patches" and any(place.read()) for place in self._patches):
+        if any(place.name == _STARTED_MOCKS and any(place.read()) for place in self._patches):
             return True
-        return loop.clock.precision == EXACTLY and self._elapsed_us > _NO_LEAD_US
+        is_ahead = loop.clock.precision == EXACTLY and self._elapsed_us > _NO_LEAD_US
+        return (is_ahead or bool(sandbox.identified)) and self._may_store_numbers
+
+    @property
+    def _may_store_numbers(self) -> bool:
+        """Whether the effects may hold a number in some form, such as a time or an `id`."""
+        if self._paths or self._patches:
+            return True
+        added: list[Any] = []
+        for place, held in self._changes.items():
+            old = Counter(map(id, place.read()))
+            for value in held:
+                old[id(value)] -= 1
+                if old[id(value)] < 0:
+                    added.append(value)
+        objects = list(_reachable(added, self._isolation.reachable.names))
+        parts = [*added, *objects, *gc.get_referents(*objects)]
+        # A dict does not list its keys for the collector if all are text.
+        for value in objects:
+            if issubclass(type(value), dict):
+                parts += dict.keys(value)
+        return any(map(_may_be_number, parts))
 
     @cached_property
     def _changes(self) -> dict[Place, Held]:
@@ -153,6 +211,20 @@ def _with_changes(place: Place, before: Held, after: Held) -> Held:
     return (*space, *space.values())
 
 
+def _is_in(owner: Any, place: Place) -> bool:
+    """Return whether `place` has the attributes or the items of `owner`."""
+    has_keys = isinstance(place, Entries | Attributes | Slots)
+    return has_keys and (place.owner is owner or place.owner is dict_of(owner))
+
+
+def _with_old_values(place: Place, held: Held, keys: list[Any]) -> Held:
+    """Return the namespace `held` of `place`, in which `keys` are as they are outside the run."""
+    old = dict(place.pairs(place.read()))
+    space = {key: value for key, value in place.pairs(held) if key in old or key not in keys}
+    space |= {key: old[key] for key in keys if key in old}
+    return (*space, *space.values())
+
+
 def _keep_patch(place: Place, held: Held) -> None:
     if not held or type(held[0]) is not Environment:
         place.write(held)
@@ -185,6 +257,16 @@ def _reachable(roots: Iterable[Any], older: Iterable[int]) -> Iterator[Any]:
             waiting.append(weakref.ref.__call__(value))
         else:
             waiting += gc.get_referents(value)
+
+
+def _may_be_number(value: Any) -> bool:
+    """Return whether `value` itself, without the objects that it refers to, may hold a number."""
+    kind = type(value)
+    if kind is str:
+        return any(map(str.isdigit, value))
+    if kind in (bool, type(None), types.FunctionType, types.CellType) or issubclass(kind, _SHARED):
+        return False
+    return base_in_c(kind) not in (object, tuple, list, dict, set, frozenset, deque)
 
 
 def _is_portable(value: Any) -> bool:

@@ -14,6 +14,7 @@ import pytest
 
 from happysim.front.plugin.every_order.ignored_errors import warn_of_unclosed_loop
 from happysim.front.plugin.every_order.kept_effects import Effects
+from happysim.front.plugin.every_order.lost_effects import Lost
 from happysim.programs.errors import StartAgain
 from happysim.programs.schedulers.runs.random_run import RandomRun
 from happysim.programs.shims.files.disk_image import first_disk
@@ -46,8 +47,8 @@ class _LikeliestRun(RandomRun):
             self._enter(None)
 
 
-def run_and_keep(item: pytest.Function, isolation: Isolation, seconds: float | None) -> bool:
-    """Run the test `item`, whose globals are in `isolation`. Return whether its effects are kept.
+def run_and_keep(item: pytest.Function, isolation: Isolation, seconds: float | None) -> Lost | None:
+    """Run the test `item`, whose globals are in `isolation`. Keep its effects, or return them.
 
     Raises the test's exception, which a sample may have missed, or `OutOfBudget` after `seconds`.
     """
@@ -59,9 +60,10 @@ def run_and_keep(item: pytest.Function, isolation: Isolation, seconds: float | N
         # A real process may write there, and the run's copy would undo that.
         is_folder_same = not folder or first_disk(folder) == files
         is_kept = is_folder_same and effects.keep(factory and factory._basetemp)
+        lost = None if is_kept else effects.as_lost()
     if leaks_loop:
         warn_of_unclosed_loop(item.config)
-    return is_kept
+    return lost
 
 
 @contextmanager

@@ -5,6 +5,7 @@ This module turns a test and its fixtures into programs; `search.py` checks them
 
 from __future__ import annotations
 
+import inspect
 import warnings
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -20,9 +21,11 @@ from happysim.front.plugin.every_order import event_loops, order_options
 from happysim.front.plugin.every_order.async_fixtures import (
     SetUpInEachRun,
     calls_of,
-    checking_teardowns,
+    declared_function,
     given_value,
+    has_check,
     move_outside,
+    wider_fixtures,
 )
 from happysim.front.plugin.every_order.inside_runs import (
     RETURNED,
@@ -31,6 +34,7 @@ from happysim.front.plugin.every_order.inside_runs import (
     main_of,
     run_case,
 )
+from happysim.front.plugin.every_order.lost_effects import watch_teardown
 from happysim.front.plugin.every_order.replay_host import ReplayHost, host_of
 from happysim.front.plugin.every_order.search import CheckedTest, DiffersFromStock, Search
 from happysim.front.plugin.every_order.summary import Extent, Result, conclude
@@ -39,7 +43,7 @@ from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.policy_options import policy_text
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.rows import doubt_lines
-from happysim.model.note import answered, doubt, unexplored
+from happysim.model.note import answer_with, answered, doubt, unexplored
 from happysim.programs.errors import ProgramError
 from happysim.search.stages.option_notes import ignored
 
@@ -100,17 +104,43 @@ def _check(test: CheckedTest) -> Result:
     is_all_seen = result.has_kept_effects and result.extent is Extent.ONE_SCHEDULE
     if is_all_seen or not test.is_marked or result.extent is Extent.UNKNOWN:
         return result
-    return _with_teardown_doubts(test, result)
+    return _with_lost_effects(test, _with_teardown_doubts(test, result))
+
+
+def _with_lost_effects(test: CheckedTest, result: Result) -> Result:
+    """Return `result` as a sample, if later code misses effects of `test` that are not accepted."""
+    if result.extent is Extent.UNKNOWN:
+        return result
+    notes = []
+    for name in result.lost:
+        text = f"its changes to `{name}` are not kept, so later tests and teardowns miss them"
+        note = doubt(unexplored(text), "undo them in the test", waiver=f"state:{name}", place=MARK)
+        notes.append(answered(note, test.options.get("allows") or ()))
+    accepted = (note for note in notes if not note.waiver)
+    result = result._replace(notes=(*result.notes, *accepted))
+    first = next((note for note in notes if note.waiver), None)
+    if first is None:
+        return result
+    answer = answer_with(first, order_options.allows_line(is_marked=True))
+    reason = "\n".join(filter(None, [result.reason, first.text, answer]))
+    return result._replace(extent=Extent.SAMPLED, reason=reason, headline="")
 
 
 def _with_teardown_doubts(test: CheckedTest, result: Result) -> Result:
     """Return `result` with a doubt for each wider fixture whose check misses a run of `test`."""
     notes = []
-    for name in checking_teardowns(test.item):
-        text = f"the check in the teardown of the fixture `{name}` misses effects of this test"
+    for name, definition in wider_fixtures(test.item).items():
+        function = declared_function(definition)
+        checks_itself = inspect.isgeneratorfunction(function) and has_check(function.__code__)
+        missed = "this test" if checks_itself else test.item.name
+        text = f"the check in the teardown of the fixture `{name}` misses effects of {missed}"
         answer = "move that check to a fixture with the scope of a function"
         note = doubt(unexplored(text), answer, waiver=f"teardown:{name}", place=MARK)
-        notes.append(answered(note, test.options.get("allows") or ()))
+        note = answered(note, test.options.get("allows") or ())
+        if checks_itself:
+            notes.append(note)
+        elif result.lost and note.waiver:
+            watch_teardown(definition, note)
     line = order_options.allows_line(is_marked=True)
     if lines := [text for note in notes if note.waiver for text in doubt_lines(note, line)]:
         return Result(Extent.UNKNOWN, "\n".join(lines))
@@ -189,7 +219,7 @@ def _check_examples(test: CheckedTest) -> Result:
             elif not rejected:
                 with hypothesis_example.shared_with_runs():
                     begin_run = hypothesis_example.begin_run
-                    results.append(_call(test, example, Search.result, inner, begin_run))
+                    results.append(_call(test, example, _search_example, inner, begin_run))
                 if RETURNED in results[-1].notes:
                     return "a value"  # A health check of Hypothesis fails the test for that.
         except HappysimError as error:  # Hypothesis would shrink it as a failure of the test.
@@ -207,6 +237,11 @@ def _check_examples(test: CheckedTest) -> Result:
     if rejected:
         raise rejected[0]
     return Result.of_all(results)
+
+
+def _search_example(search: Search) -> Result:
+    result = search.result()
+    return result._replace(lost=search.lost_in_search()) if search.test.is_marked else result
 
 
 def _call(

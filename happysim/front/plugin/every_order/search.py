@@ -18,6 +18,7 @@ from happysim.front.plugin.every_order.async_fixtures import repeats_fixtures
 from happysim.front.plugin.every_order.failures import Failure
 from happysim.front.plugin.every_order.inside_runs import ENDED, REJECTED, RETURNED, finds_no_server
 from happysim.front.plugin.every_order.last_run import run_and_keep
+from happysim.front.plugin.every_order.lost_effects import Lost, lasting_names
 from happysim.front.plugin.every_order.schedules import always_fails, has_one_schedule
 from happysim.front.plugin.every_order.stock_asyncio import passes_on_stock
 from happysim.front.plugin.every_order.summary import Extent, Result, record
@@ -34,6 +35,7 @@ from happysim.programs.program import program
 from happysim.programs.schedulers.runs.single_run import run_muted
 from happysim.programs.server import ENGINES
 from happysim.programs.servers.relay import relay_of
+from happysim.programs.states.isolation import Isolation
 from happysim.runner.samples import overrun_text
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
@@ -153,7 +155,7 @@ class Search:
             if not isinstance(verdict, Broken):
                 result = self._result_of(verdict, report)
                 if keeps_effects and result.extent is not Extent.UNKNOWN:
-                    result = result._replace(has_kept_effects=self._keep_effects())
+                    result = self._keep_effects(result)
                 return result
         self._fail(replace(verdict, notes=()), None)
 
@@ -187,17 +189,28 @@ class Search:
             raise ProgramError(f"no run of {self.item.name} reached its end: {verdict.reason}")
         return Result(Extent.SAMPLED, verdict.reason, verdict.notes)
 
-    def _keep_effects(self) -> bool:
-        """Run the test, which has passed, once more. Return whether that run's effects are kept."""
+    def _keep_effects(self, result: Result) -> Result:
+        """Run the test, which has passed, once more. Add to `result` what became of its effects."""
         # A server forgets a run, and the last run would ignore these bounds.
         is_bounded = any(self.options.get(name) for name in ("within", "assuming", "max_depth"))
-        if len(self.programs) > 1 or is_bounded or repeats_fixtures(self.item):
-            return False
+        if not (len(self.programs) > 1 or is_bounded or repeats_fixtures(self.item)):
+            with suppress(OutOfBudget):
+                lost = run_and_keep(self.item, self._isolation, self.test.seconds_left)
+                if lost is None:
+                    return result._replace(has_kept_effects=True)
+                return result._replace(lost=lasting_names(self.item, self._isolation, lost))
+        return result._replace(lost=self.lost_in_search())
+
+    def lost_in_search(self) -> tuple[str, ...]:
+        """Return the names of what outlives the test, and was changed by a run of the search."""
+        changes = dict.fromkeys(self._isolation.ever_changed)
+        return lasting_names(self.item, self._isolation, Lost(changes))
+
+    @property
+    def _isolation(self) -> Isolation:
         search: Any = initial_world(self.prop.scenario, "").tables.programs
-        (cache,) = search.caches.values()
-        with suppress(OutOfBudget):
-            return run_and_keep(self.item, cache.isolation, self.test.seconds_left)
-        return False
+        isolation: Isolation = next(iter(search.caches.values())).isolation
+        return isolation
 
     @property
     def _wants_proof(self) -> bool:

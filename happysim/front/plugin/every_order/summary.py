@@ -50,7 +50,8 @@ _OUTCOMES = {
 class Result(NamedTuple):
     """The result of an `every_order` test: how thoroughly it was checked (`extent`), and why.
 
-    `headline`, if set, is printed instead of `extent`.
+    `headline`, if set, is printed instead of `extent`. `lost` names the objects that outlive the
+    test, and lack its changes.
     """
 
     extent: Extent
@@ -58,6 +59,7 @@ class Result(NamedTuple):
     notes: tuple[Note, ...] = ()
     headline: str = ""
     has_kept_effects: bool = False
+    lost: tuple[str, ...] = ()
 
     @classmethod
     def of_all(cls, results: Sequence[Result]) -> Result:
@@ -65,7 +67,9 @@ class Result(NamedTuple):
         if not results:
             return cls(Extent.UNSUPPORTED, "Hypothesis has generated no example")
         weakest = max(results, key=lambda each: [*Extent].index(each.extent))
-        return weakest._replace(notes=(*dict.fromkeys(n for e in results for n in e.notes),))
+        notes = dict.fromkeys(note for result in results for note in result.notes)
+        lost = {name for result in results for name in result.lost}
+        return weakest._replace(notes=tuple(notes), lost=tuple(sorted(lost)))
 
 
 def conclude(item: pytest.Item, result: Result, is_marked: bool) -> None:

@@ -66,6 +66,7 @@ def test_passed_current_loop(collected):
 """
 
 TEARDOWNS = """
+import time
 @pytest.fixture
 def pool():
     borrowed = set()
@@ -150,10 +151,46 @@ class TestTogether:
     def test_passed_closes(self, by_helper, by_files):
         by_helper.remove(1)
         (by_files / "job").unlink()
+
+class TestLost:
+    def test_failed_helper_misses_a_socket(self, by_helper):
+        by_helper.append(socket.socket())
+        by_helper[0].close()
+
+class TestLostForFinalizer:
+    def test_failed_finalizer_misses_a_time(self, by_finalizer):
+        time.sleep(0.01)
+        by_finalizer.append(time.time())
+
+@pytest.fixture(scope="class")
+def unchecked():
+    leaks = []
+    verify(leaks)
+    yield leaks
+    leaks.clear()
+
+class TestUnchecked:
+    def test_passed_no_check_misses_it(self, unchecked):
+        time.sleep(0.01)
+        unchecked.append(time.time())
+
+class TestCleansUp:
+    def test_passed_opens_two(self, by_helper):
+        by_helper += ["a", "b"]
+
+    def test_passed_closes_after_a_wait(self, by_helper):
+        started = time.monotonic()
+        time.sleep(0.01)
+        assert time.monotonic() > started
+        by_helper.remove("a")
+
+    def test_passed_closes_by_id(self, by_helper):
+        assert id(by_helper) != id(self)
+        by_helper.remove("b")
 """
 
 POLLUTION = """
-import dataclasses, datetime, itertools
+import dataclasses, datetime, itertools, time
 
 @dataclasses.dataclass
 class User:
@@ -185,6 +222,16 @@ class TestCase(unittest.TestCase):
 
 def test_failed_expects_the_default():
     assert not DEBUG
+
+NAMES = []
+
+def test_passed_adds_a_name_in_time():
+    deadline = time.monotonic() + 60
+    time.sleep(0.01)
+    NAMES.append(("ann", time.monotonic() < deadline))
+
+def test_failed_expects_no_name():
+    assert not NAMES
 
 def test_passed_sets_a_variable():
     os.environ["KEPT_MODE"] = "test"
@@ -322,3 +369,110 @@ def test_a_failure_of_the_last_run_fails_the_test(pytester) -> None:
     result = pytester.runpytest("-p", "no:cacheprovider")
     result.assert_outcomes(failed=1)
     result.stdout.fnmatch_lines(["*in the test's last run*"])
+
+
+LOST = """
+import os, socket, threading, time
+from unittest import mock
+import pytest
+from hypothesis import given, settings, strategies as st
+
+USERS = []
+MODE = "real"
+
+@pytest.fixture(scope="module")
+def shared():
+    return {"users": []}
+
+@pytest.fixture
+def own():
+    return []
+
+@pytest.fixture(scope="module")
+async def each_run():
+    return []
+
+def leave_a_thread():
+    threading.Thread(target=threading.Event().wait, daemon=True).start()
+
+pytestmark = pytest.mark.every_order
+
+def test_USERS_in_a_list():
+    USERS.append("ann")
+    leave_a_thread()
+
+def test_MODE_rebound():
+    global MODE
+    MODE = time.sleep(1) or time.time()
+
+def test_shared_fixture(shared):
+    shared["users"].append(socket.socket())
+
+def test_environ_variable():
+    os.environ["LOST_MODE"] = "test"
+    leave_a_thread()
+
+def test_files_elsewhere():
+    open("cache", "w").close()
+
+@settings(database=None, max_examples=2)
+@given(st.booleans())
+def test_USERS_in_an_example(flag):
+    USERS.append(flag)
+
+@pytest.mark.every_order(max_depth=50)
+def test_USERS_within_a_bound():
+    USERS.append("ann")
+
+async def test_each_run(each_run):
+    each_run.append(1)
+
+def test_nothing_outlives_it(own):
+    own.append(USERS)
+    leave_a_thread()
+
+def test_nothing_but_patches(monkeypatch, shared):
+    monkeypatch.setattr(time, "sleep", lambda seconds: None)
+    monkeypatch.setattr(f"{__name__}.MODE", MODE + "?")
+    monkeypatch.setitem(shared, "users", None)
+    monkeypatch.setenv("LOST_MODE", "test")
+
+@pytest.fixture(scope="module")
+def stops():
+    yield
+    mock.patch.stopall()
+
+def test_nothing_but_mocks(stops):
+    mock.patch("time.sleep").start()
+    mock.patch(f"{__name__}.MODE", MODE + "?").start()
+
+def test_nothing_is_left():
+    USERS.append("ann")
+    leave_a_thread()
+    USERS.pop()
+
+@settings(database=None, max_examples=2)
+@given(st.booleans())
+def test_nothing_in_an_example(flag):
+    assert [flag, id(USERS)] != USERS
+
+@pytest.mark.every_order(allows=["state:USERS"])
+def test_nothing_that_is_not_accepted():
+    USERS.append("ann")
+    leave_a_thread()
+"""
+
+
+def test_a_test_whose_lasting_effects_are_lost_is_a_sample_that_names_them(pytester) -> None:
+    pytester.makepyfile(LOST)
+    passed, _, failed = pytester.inline_run("-p", "no:cacheprovider").listoutcomes()
+    assert not failed
+    assert len(passed) == LOST.count("def test_")
+    for report in passed:
+        name = report.head_line.split("_")[1]
+        said = dict(report.user_properties)
+        if name == "nothing":
+            assert said["every_order"] != "sampled", said
+        else:
+            assert said["every_order"] == "sampled", report.head_line
+            assert f"changes to `{name}" in said["every_order_reason"]
