@@ -127,7 +127,8 @@ def _write_for_subclasses(write: Callable[[Any], None], base: type, name: str, m
     write(method)
     if method is not _METHODS[base, name]:
         return
-    for kind in base.__subclasses__():
+    subclasses: list[type] = base.__subclasses__()
+    for kind in subclasses:
         if name not in vars(kind) and not is_in_c(kind):
             # Python then recomputes the slot of this class and of its subclasses.
             type.__setattr__(kind, name, method)
