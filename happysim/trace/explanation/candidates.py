@@ -141,11 +141,11 @@ def races_of(original: Original, ends_at_failure: bool) -> list[Race]:
             if race.is_at_sender and first.choice.kind is Kind.FIRE:
                 race = race._replace(of_reply=True)
             if race.rank < Rank.EARLY or not (first.is_fault or second.is_fault):
-                keyed.append((_priority(race, distance), race))
+                keyed.append((_priority(race, distance, original), race))
             if rank is Rank.EARLY and _is_delivered(first) and _is_delivered(second):
                 # One such race is listed before the missing messages, and any other after them.
                 sooner = race._replace(rank=Rank.DELIVERED)
-                keyed.append((_priority(sooner, distance), sooner))
+                keyed.append((_priority(sooner, distance, original), sooner))
     races = [race for _, race in sorted(keyed, key=lambda pair: pair[0])]
     if original.run.kind is not RunKind.SIMULATED:  # Its timers cannot be moved.
         races += [*_timeouts(original), *_long_waits(original, usual), *_lags(original)]
@@ -260,7 +260,7 @@ def _rank(first: Step, second: Step, usual_latency: int) -> Rank:
     return Rank.MISSING if second.is_missing else Rank.LATE
 
 
-def _priority(race: Race, distance: int) -> tuple[int, ...]:
+def _priority(race: Race, distance: int, original: Original) -> tuple[int, ...]:
     """Return the key that sorts `race`. `distance` counts the nearer rivals of its second step."""
     rank, first, second, _ = race
     # The newest missing message is usually a heartbeat that has had no time to arrive.
@@ -269,8 +269,17 @@ def _priority(race: Race, distance: int) -> tuple[int, ...]:
         return rank, -first.number, place
     if rank in (Rank.DELIVERED, Rank.EARLY):
         is_local = first.sent is None and second.sent is None
-        return rank, is_local, distance, place
+        if rank is Rank.DELIVERED and _is_conflict(first, second, original):
+            return rank, is_local, False, place, distance
+        return rank, is_local, True, distance, place
     return rank, place, distance
+
+
+def _is_conflict(first: Step, second: Step, original: Original) -> bool:
+    """Return whether messages of two senders change the same field, as in a data race."""
+    if not (_is_delivered(first) and _is_delivered(second)) or first.link == second.link:
+        return False
+    return not original.changed_fields(first).isdisjoint(original.changed_fields(second))
 
 
 def ordering_of(race: Race, original: Original) -> Ordering:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable
+from itertools import product
 from typing import Any
 
 from happysim.model.raised import is_deadlock
@@ -117,6 +118,9 @@ class LivenessEnding:
             self.stalls = Stalls(space)
         self._call_cost = call_cost(world)
         self._is_slow = False
+        # A state may be dead only for some offsets between its timers.
+        self._trials = [Trial()] if verdict.stall is None else [*self.stalls.dead.trials()]
+        self._trial = Trial()
         self._continues = True
         self._rests: dict[Hashable, Schedule | None] = {}
 
@@ -128,7 +132,8 @@ class LivenessEnding:
 
     def fails(self, run: ChangedRun[Any], again: Callable[[], ChangedRun[Any]]) -> bool:
         """Return whether `run`, which has no change, fails. Choose how runs are continued."""
-        for is_slow in self._speeds:
+        for trial, is_slow in product(self._trials, self._speeds):
+            self._trial = trial
             self._is_slow = is_slow
             prefix = self._prefix(run)
             if prefix is None:
@@ -177,5 +182,5 @@ class LivenessEnding:
     def _rest(self, prefix: Prefix, seed: int) -> Schedule | None:
         """Return the continuation number `seed` of `prefix`, if it reaches the goal."""
         rounds = max(ROUNDS, self.stalls.patience) if seed else _LONG_ROUNDS
-        rest = self.stalls.dead.run(prefix.start, Trial(), seed, rounds)
+        rest = self.stalls.dead.run(prefix.start, self._trial, seed, rounds)
         return tuple(rest.schedule) if rest.ending is Ending.RECOVERED else None

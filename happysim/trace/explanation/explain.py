@@ -152,11 +152,13 @@ class _Trials:
         if run.kind is RunKind.SIMULATED:  # A step that has moved in time picks at random.
             self._fixed_picks = [step for step in run.schedule if step.choosing]
         self._validation_work = 0
+        # To confirm a stall can take all of `WORK_MAX`, which would leave nothing for a change.
+        self._work_of_unchanged = runs.work
         self._is_cut_short = False
 
     @property
     def _work(self) -> int:
-        return self._runs.work + self._validation_work
+        return self._runs.work - self._work_of_unchanged + self._validation_work
 
     def explanation(self, tries_orders: bool) -> Explanation:
         original = self._original

@@ -195,6 +195,18 @@ class Original:
         quickest = self.quickest.get(step.link)
         return step.choice.kind is Kind.DELIVER and quickest is not None and step.time > quickest
 
+    def changed_fields(self, step: Step) -> set[int]:
+        """Return the indexes of the fields that `step` changes in its process."""
+        tables = self.run.world.tables
+        slot = tables.slot_of[step.choice.node]
+        worlds = self.run.worlds[step.number - 1 : step.number + 1]
+        if len(worlds) < 2:  # Its handler has raised.
+            return set()
+        states = (tables.states[slot].values[world.state_number(slot)] for world in worlds)
+        before, after = (getattr(state, "fields", ()) for state in states)
+        pairs = enumerate(zip(before, after, strict=False))  # An upgrade may add fields.
+        return {index for index, (old, new) in pairs if old != new}
+
     def wait_before(self, step: Step) -> int:
         """Return for how long the timer, action or request of `step` has been offered."""
         return 0 if step.due is None else step.time - self.time_of(step.due)

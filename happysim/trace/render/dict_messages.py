@@ -1,10 +1,11 @@
-"""Names a message that is a dict or a JSON object, and so has no class."""
+"""Names a message whose class says little: a dict, a JSON object, or one class for all calls."""
 
 from __future__ import annotations
 
 import ast
 import json
 import re
+from collections.abc import Sequence
 from functools import lru_cache
 
 from happysim.model.message_class import unwrapped
@@ -16,6 +17,8 @@ _TAG_KEYS = (
     re.compile(r".*(type|kind)", re.IGNORECASE),
     re.compile(r"t|tag|op|operation|action|method|rpc|event|cmd", re.IGNORECASE),
 )
+# The same for the fields of a message with a class.
+_TAG_FIELDS = (*_TAG_KEYS, re.compile(r"command|call|request|name"))
 _DICT = re.compile(r"""(b?['"])?\{""")
 
 
@@ -28,12 +31,22 @@ def dict_name(text: str) -> str | None:
     value = unwrapped(split_connection(text)[0])
     if not _DICT.match(value):
         return None
-    fields = _fields_of(value)
-    for tag_key in _TAG_KEYS:
+    return _tag_in(_fields_of(value), _TAG_KEYS) or value
+
+
+@lru_cache(1024)
+def tag_of(text: str) -> str | None:
+    """Return what kind of call the message `text` is, as `put` for `Call(method='put')`."""
+    value = unwrapped(split_connection(text)[0])
+    return None if _DICT.match(value) else _tag_in(_fields_of(value), _TAG_FIELDS)
+
+
+def _tag_in(fields: dict[str, str], tag_keys: Sequence[re.Pattern[str]]) -> str | None:
+    for tag_key in tag_keys:
         for key, tag in fields.items():
             if tag_key.fullmatch(key) and tag.replace(".", "_").isidentifier():
                 return tag
-    return value
+    return None
 
 
 def short_dict_name(text: str) -> str | None:
@@ -43,7 +56,7 @@ def short_dict_name(text: str) -> str | None:
 
 
 def _fields_of(value: str) -> dict[str, str]:
-    """Return the texts of the outermost fields of the dict `value`, without quotes."""
+    """Return the texts of the outermost fields of the message `value`, without quotes."""
     try:
         tree = ast.parse(value, mode="eval").body
         if isinstance(tree, ast.Constant) and isinstance(tree.value, str | bytes):
@@ -51,10 +64,17 @@ def _fields_of(value: str) -> dict[str, str]:
             return {key: field for key, field in items if isinstance(field, str)}
     except (SyntaxError, ValueError, RecursionError):  # It is neither Python nor JSON.
         return {}
+    if isinstance(tree, ast.Call):
+        return {field.arg: _text_of(_head_of(field.value)) for field in tree.keywords if field.arg}
     if not isinstance(tree, ast.Dict):
         return {}
     pairs = zip(tree.keys, tree.values, strict=True)
     return {_text_of(key): _text_of(field) for key, field in pairs if key is not None}
+
+
+def _head_of(tree: ast.expr) -> ast.expr:
+    """Return the first item of a tuple, which names a call with its arguments, or else `tree`."""
+    return tree.elts[0] if isinstance(tree, ast.Tuple) and tree.elts else tree
 
 
 def _text_of(tree: ast.expr) -> str:

@@ -14,7 +14,7 @@ from happysim.model.message_class import message_class, unwrapped
 from happysim.model.waiting.text import is_answer_name
 from happysim.search.schedule import Run
 from happysim.trace.needs import Explanation, Fault, Lag, LongWait, Order, Ordering, Timeout
-from happysim.trace.render.dict_messages import dict_name
+from happysim.trace.render.dict_messages import dict_name, tag_of
 from happysim.trace.render.program_captions import program_caption
 from happysim.trace.render.timed_facts import seconds
 from happysim.trace.render.waiting_handlers import timers_of_waits
@@ -215,5 +215,7 @@ def _name(choice: Choice) -> str:
         name = unwrapped(choice.what)
     if choice.source and is_answer_name(name):
         return f"the answer to {clip(name.rpartition('.')[0], _NAME_MAX, '...')}"
+    if choice.source and name.isidentifier() and (tag := tag_of(choice.what)) not in (None, name):
+        name = f"{name} '{tag}'"
     name = clip(unescaped(name), _NAME_MAX, "...")
     return f"timer {name}" if choice.kind is Kind.FIRE else name

@@ -16,13 +16,18 @@ from happysim import (
     bfs,
     check,
     durable,
+    eventual_synchrony,
+    eventually,
     message,
     on,
+    ordered,
     remote,
     replay,
     shrink,
+    weakly_fair,
 )
-from happysim.trace.render.dict_messages import dict_name, short_dict_name
+from happysim.trace.render.dict_messages import dict_name, short_dict_name, tag_of
+from tests.models.stalls import Beat, Rival, both_win
 from tests.trace.explanation.test_needs import NEEDS, lines_of
 
 
@@ -300,3 +305,85 @@ def test_a_dict_is_named_by_its_tag_or_else_by_its_value(text, name):
 
 def test_a_note_does_not_name_a_dict_by_its_first_field():
     assert short_dict_name("Foreign({'candidate': 'a', 'term': 1})") == "a dict"
+
+
+@message
+class Request:
+    serial: int
+    method: str
+
+
+class Shelf(Node):
+    items: int = 0
+    greeted: tuple = ()
+    has_lost: bool = False
+
+    @on(Request)
+    def serve(self, host, sender, request):
+        if request.method == "add":
+            self.items += 1
+        elif request.method == "sweep":
+            self.has_lost = self.items > 0 and self.greeted == ("adder",)
+            self.items = 0
+        else:
+            self.greeted += (sender,)
+
+
+class Requester(Node):
+    methods: tuple
+
+    def on_start(self, host):
+        for serial, method in enumerate(self.methods):
+            host.send("shelf", Request(serial, method))
+
+
+def test_a_race_for_one_field_is_named_first_and_by_the_methods_of_its_messages():
+    def store():
+        users = Requester("adder", ("add", "greet")), Requester("sweeper", ("sweep",))
+        return World.of(Shelf("shelf"), *users, network=ordered())
+
+    verdict = check(always(store)(lambda world: not world["shelf"].has_lost), by=bfs())
+    race = "Request 'add' from adder (1) to reach shelf before Request 'sweep' from sweeper (3)"
+    assert race in lines_of(verdict)
+
+
+@pytest.mark.parametrize(
+    ("text", "tag"),
+    [
+        ("Call(serial=3, name='add')", "add"),
+        ("Rpc(name='a', kind='revoke')", "revoke"),
+        ("Request(link=1, call=('create', 'controller'))", "create"),
+        ("Put(key='x', value=Row(kind='big'))", None),
+        ("Join(name='not a word')", None),
+        ("{'type': 'put'}", None),
+    ],
+)
+def test_the_tag_of_a_message_is_an_outermost_field_with_a_usual_name(text, tag):
+    assert tag_of(text) == tag
+
+
+class ShyRival(Rival):
+    """Gives way only after a restart."""
+
+    starts: int = durable(0)
+
+    def on_start(self, host):
+        self.starts += 1
+        super().on_start(host)
+
+    @on(Beat)
+    def give_way(self, host, sender, beat):
+        if self.starts > 1:
+            host.cancel_timer("win")
+
+
+def test_the_fault_of_a_stall_that_needs_an_offset_between_timers_is_named():
+    def rivals():
+        return World.of(ShyRival("a"), ShyRival("b"), faults=Faults(crashes=1, crashable=["b"]))
+
+    prop = eventually(rivals, fair=[eventual_synchrony(), weakly_fair("restart")])(both_win)
+    verdict = shrink(check(prop, workers=1, max_worlds=20_000))
+    assert verdict.stall.depends_on_phase
+    heading, need, *_ = lines_of(verdict)
+    assert heading == NEEDS
+    assert need.startswith("crash b ")
