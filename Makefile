@@ -118,7 +118,7 @@ clean: ## Remove the virtual environment, build products and caches
 	@rm -rf build dist *.egg-info .hypothesis .mypy_cache .pytest_cache .ruff_cache
 	@find . -name .git -prune -o -type d -name __pycache__ -prune -exec rm -rf {} +
 
-# pip is upgraded first, because that of Python 3.11 takes three times as long to read the index.
+# pip is upgraded first, because an old one, which an older PYTHON brings, is slow to read the index.
 # Few of these packages' modules are ever imported, so each is compiled only then.
 $(NEEDS): pyproject.toml $(LOCK)
 	@test -x $(RUN) && python=$(RUN) || python=$(PYTHON); \

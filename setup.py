@@ -31,9 +31,9 @@ class BuildWithManual(build_py):
 # Under PYTHONDONTWRITEBYTECODE, setuptools warns that it skips bytecode, which no wheel has anyway.
 sys.dont_write_bytecode = False
 
-# The native library uses the stable ABI of 3.11 (see its Cargo.toml), so one wheel serves every
-# later Python. One without the global lock has no such ABI, and setuptools refuses the tag there.
-# From 3.15 on, the library gets a file name that earlier versions do not look for.
+# The native library uses the stable ABI of 3.11 (see its Cargo.toml). A wheel that 3.15 has built
+# still needs 3.15, because earlier versions do not look for the file name that its library gets.
+# A Python without the global lock has no stable ABI, and setuptools rejects the tag there.
 oldest = "cp315" if sys.version_info >= (3, 15) else "cp311"
 is_stable = not sysconfig.get_config_var("Py_GIL_DISABLED")
 setup(

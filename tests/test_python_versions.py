@@ -300,3 +300,22 @@ def test_a_module_that_is_first_imported_during_a_check_is_patched():
     command = [sys.executable, "-c", LATE_IMPORT]
     done = subprocess.run(command, capture_output=True, text=True, check=True)
     assert done.stdout.split() == ["_Interceptor", "True", "function", "True"]
+
+
+# A check that is still under way at exit, as in a daemon thread, has not turned its events off.
+AT_EXIT = """
+import atexit, sys
+from happysim.sandbox import code_observer
+
+atexit.register(lambda: print(sys.monitoring.get_events(code_observer.monitoring_tool())))
+code_observer.CodeObserver(bool, int).run(int)
+print(bool(sys.monitoring.get_events(code_observer.monitoring_tool())))
+"""
+
+
+@pytest.mark.skipif(sys.version_info < (3, 12), reason="needs sys.monitoring")
+def test_monitoring_stops_before_python_clears_the_globals_of_its_callbacks():
+    done = subprocess.run(
+        [sys.executable, "-c", AT_EXIT], capture_output=True, text=True, check=True
+    )
+    assert (done.stdout.split(), done.stderr) == (["True", "0"], "")
