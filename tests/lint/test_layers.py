@@ -110,6 +110,7 @@ ORDERS = {
         "real_files saved_values",
         "current_handler code_observer early_bindings output reachable_code stacks",
         "direct_set_reads",
+        "instruction_watch",
         "set_reads",
         "cap",
         "watchdog",

@@ -27,6 +27,7 @@ from typing import Any
 from happysim.model.adoption.set_orders import is_checked_code
 from happysim.model.adoption.unique_ids import mirrored
 from happysim.sandbox.cpython import instructions, is_in_c
+from happysim.sandbox.instruction_watch import InstructionWatch
 from happysim.sandbox.intercept import here
 from happysim.sandbox.stacks import is_supported, operands
 
@@ -68,31 +69,14 @@ def reads_inside_ids() -> Iterator[list[str]]:
     """Collect the names of the functions that look inside an id during the block."""
     reads: list[str] = [] if is_supported() else ["any, because no frame can be read"]
 
-    def on_call(frame: FrameType, event: str, argument: object) -> Any:
-        if here.sandbox is None or reads or not is_checked_code(frame):
-            return None
-        tests = _tests_in(frame.f_code)
+    def report(frame: FrameType) -> None:
+        if here.sandbox is not None and not reads:
+            count, test = _tests_in(frame.f_code)[frame.f_lasti]
+            if test(*operands(frame, count)):
+                reads.append(frame.f_code.co_name)
 
-        def on_instruction(frame: FrameType, event: str, argument: object) -> None:
-            if event == "opcode" and frame.f_lasti in tests:
-                count, test = tests[frame.f_lasti]
-                if test(*operands(frame, count)):
-                    reads.append(frame.f_code.co_name)
-
-        frame.f_trace = on_instruction
-        frame.f_trace_lines = False
-        frame.f_trace_opcodes = True
-        return on_instruction
-
-    if sys.version_info[:2] == (3, 12):  # It has "opcode" events only if a frame has asked before.
-        sys._getframe().f_trace_opcodes = True
-    outer = sys.gettrace()
-    with _watching_uuids(reads):
-        sys.settrace(on_call)
-        try:
-            yield reads
-        finally:
-            sys.settrace(outer)
+    with _watching_uuids(reads), _WATCH.reporting(report):
+        yield reads
 
 
 @contextmanager
@@ -138,6 +122,9 @@ def _tests_in(code: CodeType) -> dict[int, tuple[int, _Test]]:
         elif step.opname in _ITERATING:
             tests[step.offset] = 1, _has_id
     return tests
+
+
+_WATCH = InstructionWatch(_tests_in)
 
 
 def _has_id(*values: Any) -> bool:

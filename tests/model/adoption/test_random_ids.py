@@ -5,6 +5,7 @@ import logging
 import pickle
 import re
 import secrets
+import sys
 import uuid
 import zlib
 from dataclasses import dataclass
@@ -169,6 +170,20 @@ def test_a_rare_branch_on_an_id_leaves_no_proof(wins):
     report = explore(prop.scenario, prop, by=bfs())
     assert not report[prop].holds
     assert report.has_failure or gate.passes(report, prop)
+
+
+@pytest.mark.skipif(sys.version_info < (3, 12), reason="needs sys.monitoring")
+def test_it_is_seen_in_each_check_and_beside_the_monitoring_of_hypothesis():
+    def is_proved():
+        return check(a_never_loses.over(auction, form="hex", wins="slice"), by=bfs()).holds
+
+    assert not is_proved()
+    assert not is_proved()
+    sys.monitoring.use_tool_id(3, "hypothesis")
+    try:
+        assert not is_proved()
+    finally:
+        sys.monitoring.free_tool_id(3)
 
 
 @pytest.mark.parametrize("wins", ALIKE)
