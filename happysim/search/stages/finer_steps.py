@@ -64,7 +64,11 @@ _BUDGET_MIN = 0.25
 _FINAL_STOPS = "interrupt", "seconds", "turn", "memory", "worker", "disk", "disk full"
 # The limits of a strategy that count its runs or the steps of all of them.
 _SIZES = "runs", "steps_max", "run_steps"
-_FIRST_HAS_ENDED = sampled("the first search is complete, and the second is a sample")
+# The `detail` of the reason of a sample whose first search has covered all of its runs.
+FIRST_IS_COMPLETE = "first search is complete"
+_FIRST_HAS_ENDED = sampled(
+    "the first search is complete, and the second is a sample", detail=FIRST_IS_COMPLETE
+)
 _NAMES = {
     PREEMPTIONS: "a preemption",
     INSIDE_LINES: "a preemption inside a line",

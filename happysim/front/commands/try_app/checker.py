@@ -29,6 +29,7 @@ from happysim.programs.threads.switching import NO_PREEMPTION
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.check import check
 from happysim.search.shrinking.shrink import shrink
+from happysim.search.stages.finer_steps import FIRST_IS_COMPLETE
 from happysim.spec.property_decorators import always
 from happysim.spec.verdict import Broken, Unknown, Verdict, without_doubts
 from happysim.trace.divergence.nearby_search import violation_along
@@ -69,7 +70,13 @@ class OutOfTime(Exception):
 
 
 class Undecided(Exception):
-    """A search has ended without a verdict, and more time would not help."""
+    """A search has ended without a verdict, and more time would not help.
+
+    If it `covers_runs`, it has tried all that a random run can do.
+    """
+
+    def __init__(self, covers_runs: bool = False) -> None:
+        self.covers_runs = covers_runs
 
 
 @dataclass
@@ -270,6 +277,11 @@ class Checker:
         """Return whether the current random run of `trial` is repeated with a preemption."""
         if trial.is_interrupted or not trial.is_concurrent or trial.runs < _PLAIN_RUNS:
             return False
+        return self._may_preempt
+
+    @property
+    def _may_preempt(self) -> bool:
+        """Whether a random run has started a thread that a later one could preempt."""
         notes = as_notes(self._sampler.notes, NoteKind.ASSUMPTION)
         return any(note.detail == Untried(PREEMPTIONS) for note in notes)
 
@@ -372,5 +384,7 @@ class Checker:
         if isinstance(verdict, Unknown):
             if time.perf_counter() < deadline:
                 self.notes.add(f"a search was inconclusive: {verdict.reason}")
-                raise Undecided
+                is_complete = getattr(verdict.reason, "detail", None) == FIRST_IS_COMPLETE
+                is_last = "cuts" in options
+                raise Undecided(covers_runs=is_complete and is_last and not self._may_preempt)
             raise OutOfTime

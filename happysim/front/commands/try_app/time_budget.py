@@ -131,7 +131,8 @@ class TimeBudget:
                         trial.searches += 1
                         is_done = not trial.is_concurrent or overlaps == self.checker.overlaps
                         trial.status = Status.HOLDS if is_done else Status.SAMPLED
-                except Undecided:
+                except Undecided as undecided:
                     trial.is_searched_out = True
+                    trial.is_sampled_out |= undecided.covers_runs
                 except OutOfTime:
                     timeouts[trial.kind] += 1

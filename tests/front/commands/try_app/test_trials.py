@@ -8,6 +8,7 @@ import pytest
 
 from happysim.front.cli import main
 from happysim.front.commands.try_app import time_budget
+from happysim.front.commands.try_app.checker import Checker
 from happysim.front.commands.try_app.example_values import Style
 from happysim.front.commands.try_app.routes import routes_of
 from tests.support.tables import slow_case
@@ -128,3 +129,21 @@ def test_random_runs_preempt_a_thread_by_default(options, code, tmp_path, monkey
         assert main(["try", "racy_app:app", *options]) == code
     finally:
         sys.modules.pop("racy_app", None)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("finer_steps")
+def test_no_random_runs_follow_a_search_that_has_covered_them(tried, monkeypatch):
+    runs = []
+    sample = Checker.sample
+
+    def counted(checker, trial):
+        runs.append(trial.runs)
+        sample(checker, trial)
+
+    monkeypatch.setattr(Checker, "sample", counted)
+    monkeypatch.setattr(time_budget, "_RUNS", (1, 1, 1, 20))
+    code, said = tried("count += 1", "tried_app:app", "--seconds", "600")
+    assert code == 0
+    assert "sampled" in said
+    assert max(runs) < 19
