@@ -128,8 +128,15 @@ def _imports_in(node: ast.AST) -> Iterator[tuple[str, str]]:
 
 def loaded_extensions() -> set[str]:
     """Return the files of all loaded extensions, and on Linux of the libraries that they link."""
-    files = {file_of(module) for module in list(sys.modules) if is_extension(module)}
+    modules = sys.modules.copy()
+    files = set(_extension_files(tuple(modules), tuple(map(id, modules.values()))))
     if files:
         linked = (library.path for library in elf_imports.loaded_libraries())
         files.update(path for path in linked if owner_of_file(path) is Owner.USER)
     return set(filter(stamp_of, files))
+
+
+@lru_cache(maxsize=1)
+def _extension_files(modules: tuple[str, ...], identities: tuple[int, ...]) -> frozenset[str]:
+    """Return the files of the extensions among `modules`. Each pass asks, and few load a module."""
+    return frozenset(file_of(module) for module in modules if is_extension(module))

@@ -6,8 +6,8 @@ import dis
 import re
 import sys
 from collections import deque
-from collections.abc import Container, Iterator
-from types import CodeType, FunctionType, ModuleType, SimpleNamespace
+from collections.abc import Iterator
+from types import FunctionType, ModuleType, SimpleNamespace
 from typing import Any, NamedTuple
 
 from happysim.sandbox.cpython import nested_code
@@ -252,26 +252,25 @@ def late_binding_of(prop: Property) -> str:
     if prop.declaration is None:
         return ""
     if records := records_of(sys.modules.get(prop.module)):
-        own = (record for record in records.made if record.declaration is prop.declaration)
-        codes = {function.__code__ for record in own for function in record.values}
-        _note_late_bindings(records.made, only=codes)
+        _note_late_bindings(records.made, only=prop.declaration)
     return prop.declaration.late_binding
 
 
-def _note_late_bindings(made: list[Record], only: Container[CodeType] | None = None) -> None:
+def _note_late_bindings(made: list[Record], only: object = None) -> None:
     """Mark each property in `made` that reads a loop variable by late binding.
 
-    That is a variable that has changed since the property's function was defined. `only` limits
-    the functions to look at.
+    That is a variable that has changed since the property's function was defined. `only` is the
+    one declaration to look at, because a loop may have made thousands.
     """
     by_code: dict[object, list[tuple[Record, FunctionType]]] = {}
     for record in made:
         for function in record.values:
-            if only is None or function.__code__ in only:
-                by_code.setdefault(function.__code__, []).append((record, function))
+            by_code.setdefault(function.__code__, []).append((record, function))
     for alike in (each for each in by_code.values() if len(each) > 1):
         last = alike[-1][0].values[alike[-1][1]]
         for record, function in alike:
+            if only is not None and record.declaration is not only:
+                continue
             now = outer_values(function)
             for name, then in sorted(record.values[function].items()):
                 is_stale = all(_differs(then, each.get(name, then)) for each in (now, last))
