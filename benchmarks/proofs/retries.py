@@ -21,7 +21,7 @@ from benchmarks.harness.table import table
 from benchmarks.models.retrying import PROPERTIES
 from happysim.runner.turns import TurnLimits, take_turn
 from happysim.runner.worker_searches import Search
-from happysim.search.state_sets.retries.retrying_prover import RetryingProver
+from happysim.search.state_sets.provers import Provers
 
 
 def checked(index: int, budget: float, is_buggy: bool, is_baseline: bool) -> tuple[str, float]:
@@ -30,7 +30,7 @@ def checked(index: int, budget: float, is_buggy: bool, is_baseline: bool) -> tup
     prop = prop.over(prop.scenario.function, is_buggy=is_buggy)
     search = Search(prop.scenario, [prop], None, {}, None, budget=budget)
     began = time.process_time()
-    with patch.object(RetryingProver, "_can_climb", False) if is_baseline else nullcontext():
+    with patch.object(Provers, "_can_try_retries", False) if is_baseline else nullcontext():
         verdict = take_turn(search, TurnLimits())[prop]
     return type(verdict).__name__, time.process_time() - began
 

@@ -14,11 +14,11 @@ from happysim import Node, always, quiescent, step_always
 from happysim.content.freeze import freeze
 from happysim.invariants import Past
 from happysim.model.node import own_fields
-from happysim.model.waiting.retries.lowering import Naming
+from happysim.model.waiting.retries.rules import Naming
 from happysim.search.runs.work import SECOND
 from happysim.search.state_sets.prover import Prover
 from happysim.search.state_sets.retries.differences import difference_in
-from happysim.search.state_sets.retries.lowered_prover import LoweredProver
+from happysim.search.state_sets.retries.lowering import Retries
 from happysim.spec.scenario import Bounds
 
 RUNS = 40
@@ -124,20 +124,22 @@ class Comparison:
             search = self._last_search(real, naming)
             is_finished = self.prop in search.proved
             self.tally["proofs"] += is_finished
-            self.tally["proofs with crowds"] += is_finished and bool(search.places)
+            self.tally["proofs with crowds"] += is_finished and bool(search.lowering.places)
             self.tally["declined"] += bool(search.obstacle(self.prop))
             if is_finished and (missing := self.real - self.seen):
                 raise Unsound(f"{naming}, {self.sort}: no {min(missing, key=repr)}")
 
     def _last_search(self, real, naming):
-        places = frozenset()
+        lowering = Retries(naming)
         work = 0
         while True:
             self.seen.clear()
-            search = LoweredProver(real, [self.prop], naming, places)
-            while search.is_active and not search.twins and work + search.work < WORK_MAX:
+            search = real.lowered([self.prop], lowering)
+            while search.is_active and lowering == search.lowering:
+                if work + search.work >= WORK_MAX:
+                    return search
                 search.take_turn()
-            if not (search.is_active and search.twins):
+                lowering = lowering.corrected(search.graph)
+            if not search.is_active:
                 return search
             work += search.work
-            places |= search.twins

@@ -12,7 +12,15 @@ from typing import Any
 import pytest
 
 from happysim.search.runs.work import SECOND
-from happysim.search.state_sets import attempt, dead_fields, local_graph, modes, prover, trials
+from happysim.search.state_sets import (
+    attempt,
+    dead_fields,
+    local_graph,
+    lowering,
+    modes,
+    prover,
+    trials,
+)
 from happysim.search.state_sets.attempt import Attempt
 from happysim.search.state_sets.confirmation import disagreement
 from happysim.search.state_sets.declined import Declined
@@ -70,7 +78,7 @@ def limited(
     start = Prover._start
     conclude = Prover._conclude
     is_full = Prover.is_full.fget
-    modes_of = prover.modes_of
+    modes_of = lowering.modes_of
 
     def recording_start(self: Prover) -> None:
         record.provers.append(self)
@@ -100,7 +108,7 @@ def limited(
         patch.setattr(Prover, "_conclude", recording_conclude)
         patch.setattr(Prover, "is_full", property(must_stop))
         if name in (EXACT, LOOSE):
-            patch.setattr(prover, "modes_of", some_modes)
+            patch.setattr(lowering, "modes_of", some_modes)
         if name in (FREE, TRIED):
             _favour_free_mode(patch)
         if name == TRIED:

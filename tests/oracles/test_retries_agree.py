@@ -10,8 +10,8 @@ import pytest
 
 from happysim.model.waiting.retries import crowds, named_calls
 from happysim.model.waiting.retries.crowds import CrowdScheduler
-from happysim.model.waiting.retries.lowering import Lowering
 from happysim.model.waiting.retries.named_calls import NamingScheduler
+from happysim.model.waiting.retries.rules import RetryRules
 from happysim.model.waiting.scheduler import Scheduler
 from happysim.model.waiting.tasks import Until
 from happysim.search.state_sets.local_graph import LocalGraph
@@ -79,7 +79,7 @@ def begin_parts_at_once(patch):
 
 def ignore_obstacles(patch):
     ignored = property(lambda self: "", lambda self, text: None)
-    patch.setattr(Lowering, "obstacle", ignored, raising=False)
+    patch.setattr(RetryRules, "obstacle", ignored, raising=False)
 
 
 def answer_the_first_task(patch):

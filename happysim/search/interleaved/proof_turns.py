@@ -22,7 +22,7 @@ from happysim.spec.witness import is_companion
 
 if TYPE_CHECKING:
     from happysim.search.state_sets.endless_growth import RunGrowth
-    from happysim.search.state_sets.prover import Prover
+    from happysim.search.state_sets.provers import Provers
 
 # Its work for each unit of the other searches', while it can at best prove a bound of its own. It
 # starts at the first, because most bugs are found early, and rises as the budget is used.
@@ -60,7 +60,7 @@ _NO_RUN = "no run has reached it"
 
 
 class ProofTurns:
-    """Gives work to a `Prover` beside the exhaustive `search`. It starts with its first turn.
+    """Gives work to the `Provers` beside the exhaustive `search`. It starts with its first turn.
 
     If `is_by_field`, the model is in one node, where the prover saves no states. `growth`
     returns how far its fields grow.
@@ -74,7 +74,7 @@ class ProofTurns:
         self._growth = growth
         self._search, self._is_by_field = search, is_by_field
         self._is_ordered = search.tables.network.kind == "ordered"
-        self._prover: Prover | None = None
+        self._provers: Provers | None = None
         # The total work that is due to it, and that of the other searches at its last turn.
         self._due, self._other_work = 0.0, 0
         # The total work of all searches when only checks for vacuity were left undecided.
@@ -100,17 +100,17 @@ class ProofTurns:
     @property
     def found(self) -> Mapping[Property, Verdict]:
         """The verdicts on the properties that it has violated or reached."""
-        return self._prover.found if self._prover else {}
+        return self._provers.real.found if self._provers else {}
 
     @property
     def budget_work(self) -> int:
         """See `Participant`."""
-        return self._prover.work if self._prover else 0
+        return self._provers.work if self._provers else 0
 
     @property
     def proved(self) -> Mapping[Property, Verdict]:
         """The verdicts on the properties that it has shown no run to violate or reach."""
-        return self._prover.proved if self._prover else {}
+        return self._provers.real.proved if self._provers else {}
 
     @property
     def _limit(self) -> float:
@@ -137,45 +137,46 @@ class ProofTurns:
         the prover may also use the work that this has left `spare`.
         """
         if self._is_wanted:
-            prover = self._started(decided)
+            provers = self._started(decided)
             work_since_last_turn = other_work - self._other_work
-            self._due += self._share(prover, spent, other_work) * work_since_last_turn
+            self._due += self._share(provers, spent, other_work) * work_since_last_turn
             self._other_work = other_work
-            if spare and self._has_stopped is None and not self._is_worth_widening(prover):
+            if spare and self._has_stopped is None and not self._is_worth_widening(provers):
                 self._has_stopped = self._seems_endless
             if self._has_stopped:
-                prover.stop_widening()
+                provers.stop_widening()
                 return
             due = self._due if self._is_ordered else self._due + spare
-            if prover.has_resend and not self._is_ordered:
+            if provers.has_resend and not self._is_ordered:
                 due = max(due, min(_SHARE_MIN * other_work, _WORK_OF_SMALL_PROOF))
-            if prover.may_prove_retries:
+            if provers.may_prove_retries:
                 due = max(due, min(_SHARE_FOR_RETRIES * other_work, _WORK_FOR_RETRIES))
-            yield from prover.advance(due)
-            while prover.is_active and self._is_about_to_finish(prover, due):
-                yield from prover.advance(prover.work * (1 + _ADVANCE_STEP))
-            self._give_up_witnesses(prover, other_work + prover.work)
+            yield from provers.advance(due)
+            while provers.is_active and self._is_about_to_finish(provers, due):
+                yield from provers.advance(provers.work * (1 + _ADVANCE_STEP))
+            self._give_up_witnesses(provers, other_work + provers.work)
 
-    def _is_about_to_finish(self, prover: Prover, due: float) -> bool:
+    def _is_about_to_finish(self, provers: Provers, due: float) -> bool:
         """Return whether a little more than the work `due` is likely to finish a long attempt."""
-        if not prover.has_cut:
+        if not provers.leader.has_cut:
             return False
-        return prover.work_for_next_bound() < due + _ADVANCE_PART * prover.work_on_next_bound
+        early = _ADVANCE_PART * provers.leader.work_on_next_bound
+        return provers.work_for_next_bound() < due + early
 
-    def _is_worth_widening(self, prover: Prover) -> bool:
+    def _is_worth_widening(self, provers: Provers) -> bool:
         """Return whether its next bound is needed, and is likely to be finished in the budget."""
         limit = self._limit
         # Its first share is for bugs, which it also finds in an attempt that it cannot finish.
-        if prover.work < _FIRST_SHARE_FOR_BOUNDS * limit or not prover.has_bounded_proof:
+        if provers.work < _FIRST_SHARE_FOR_BOUNDS * limit or not provers.leader.has_bounded_proof:
             return True
-        if prover.work < _WORK_OF_SMALL_PROOF or prover.lacks_evidence:
+        if provers.work < _WORK_OF_SMALL_PROOF or provers.leader.lacks_evidence:
             return True
-        if prover.least_raises >= _RAISES_ENOUGH:
+        if provers.leader.least_raises >= _RAISES_ENOUGH:
             return False
         share = _SHARE_IF_ORDERED if self._is_ordered else _SHARE_FOR_BOUNDS
         if self._seems_endless:  # Otherwise each bound leads towards `Holds`.
-            share *= prover.worth_of_next_bound()
-        return prover.work_for_next_bound() <= share * limit
+            share *= provers.leader.worth_of_next_bound()
+        return provers.work_for_next_bound() <= share * limit
 
     def take_last_turn(self, decided: Collection[Property]) -> Iterator[None]:
         """Go on after `max_worlds` has stopped the other searches, which reach that much sooner."""
@@ -184,10 +185,11 @@ class ProofTurns:
         if self._is_wanted and states >= _STATES_MIN and not (is_sample or self._is_by_field):
             yield from self._started(decided).advance(min(_WORK_PER_STATE * states, _LAST_WORK_MAX))
 
-    def _started(self, decided: Collection[Property]) -> Prover:
-        if self._prover is None:
+    def _started(self, decided: Collection[Property]) -> Provers:
+        if self._provers is None:
             # For a quick start.
-            from happysim.search.state_sets.provers import prover_for  # noqa: PLC0415
+            from happysim.search.state_sets.prover import Prover  # noqa: PLC0415
+            from happysim.search.state_sets.provers import Provers  # noqa: PLC0415
 
             search = self._search
             if search.meter is not None:
@@ -195,27 +197,27 @@ class ProofTurns:
                 search.tables.states_in_order = search.meter.states
             bounds = replace(search.bounds, history=search.history, uses_up=search.uses_up)
             *properties, no_raise = search.properties
-            self._prover = prover_for(
-                search.scenario, properties, bounds, no_raise, self.reached, self._growth
-            )
-            self._prover.began, self._prover.misses = search.began, search.misses
-        self._prover.mark_decided(decided)
-        return self._prover
+            real = Prover(search.scenario, properties, bounds, no_raise, self.reached)
+            real.began = search.began
+            real.misses = search.misses
+            self._provers = Provers(real, self._growth)
+        self._provers.mark_decided(decided)
+        return self._provers
 
-    def _share(self, prover: Prover, spent: Spent, other_work: int) -> float:
+    def _share(self, provers: Provers, spent: Spent, other_work: int) -> float:
         bounds = self._search.bounds
         limit = self._limit
         for_bounds = min(_SHARE_FOR_BOUNDS, _FIRST_SHARE_FOR_BOUNDS + other_work / limit)
-        if self._is_ordered and not (bounds.has_size_bound and prover.has_resend):
+        if self._is_ordered and not (bounds.has_size_bound and provers.has_resend):
             return _SHARE_IF_ORDERED
         if self._is_ordered and other_work < limit:
             return _SHARE_MIN
-        if prover.has_cut or self._is_by_field:
+        if provers.leader.has_cut or self._is_by_field:
             return for_bounds
         waiting = spent.visited / spent.expanded - 1  # See `Shares`.
-        if prover.has_resend:
+        if provers.has_resend:
             share: float = _SHARE_MAX
-        elif prover.work < _PART_OF_BUDGET * limit:
+        elif provers.work < _PART_OF_BUDGET * limit:
             share = max(_SHARE_MIN, min(_SHARE_MAX, _SHARE_MAX * waiting * waiting))
         elif bounds.has_size_bound:
             share = _SHARE_MIN if waiting < _WAITING_IF_FINITE else _SHARE_MAX
@@ -225,62 +227,62 @@ class ProofTurns:
             return share
         return max(for_bounds, min(share, other_work / _WORK_PER_SHARE))
 
-    def _give_up_witnesses(self, prover: Prover, work: int) -> None:
+    def _give_up_witnesses(self, provers: Provers, work: int) -> None:
         """Stop looking for evidence against vacuity, if a proof has long waited only for that.
 
         An attempt has reached such evidence by a run that does not replay. The other searches get
         a whole budget to find a real one. After that it is missing, as it would be in a sample.
         """
-        left = self._undecided(prover)
-        if not (prover.proved and left and all(map(is_companion, left))):
+        left = self._undecided(provers)
+        if not (provers.real.proved and left and all(map(is_companion, left))):
             return
         if self._work_at_proof is None:
             self._work_at_proof = work
         if work >= max(2 * self._work_at_proof, self._limit):
-            prover.proved |= {witness: Unknown(witness, reason=_NO_RUN) for witness in left}
+            provers.real.proved |= {witness: Unknown(witness, reason=_NO_RUN) for witness in left}
 
-    def _undecided(self, prover: Prover) -> list[Property]:
-        decided = prover.decided | prover.proved.keys()
-        return [each for each in prover.properties[:-1] if each not in decided]
+    def _undecided(self, provers: Provers) -> list[Property]:
+        decided = provers.real.decided | provers.real.proved.keys()
+        return [each for each in provers.real.properties[:-1] if each not in decided]
 
     def outlook(self, of_states: Outlook, budgets_used: float) -> Outlook:
         """Return the outlook of both searches, given that `of_states` of the exhaustive one."""
-        prover = self._prover
-        if of_states is not Outlook.ENDLESS or prover is None or self._has_stopped:
+        provers = self._provers
+        if of_states is not Outlook.ENDLESS or provers is None or self._has_stopped:
             return of_states
-        if not prover.checks_all([e for e in self._undecided(prover) if not is_companion(e)]):
+        if not provers.checks_all([e for e in self._undecided(provers) if not is_companion(e)]):
             return of_states
-        keeps_cutting = prover.has_cut and budgets_used >= _BUDGETS_TO_STOP_GROWING
+        keeps_cutting = provers.leader.has_cut and budgets_used >= _BUDGETS_TO_STOP_GROWING
         return of_states if keeps_cutting or self._seems_endless else Outlook.UNCLEAR
 
     # -- results ---------------------------------------------------------------------------------
 
     def joined(self, report: Report, is_decided: bool) -> Report:
         """Add its proofs and notes to `report`. `is_decided` says that no property is left."""
-        prover = self._prover
-        if prover is None or report.complete:
+        provers = self._provers
+        if provers is None or report.complete:
             return report
         verdicts = dict(report.verdicts)
-        prover.mark_decided([prop for prop, each in verdicts.items() if each.broken])
+        provers.mark_decided([prop for prop, each in verdicts.items() if each.broken])
         for prop in report.verdicts:
             if not verdicts[prop].unknown:
                 continue
-            if prop in prover.proved:
-                verdicts[prop] = prover.proved[prop]
+            if prop in provers.real.proved:
+                verdicts[prop] = provers.real.proved[prop]
                 continue
-            on_bound = prover.notes_on(prop, report.verdicts)
+            on_bound = provers.notes_on(prop, report.verdicts)
             notes = [*verdicts[prop].notes, *on_bound]
-            if obstacle := prover.obstacle(prop):
+            if obstacle := provers.obstacle(prop):
                 note = obstacle_note(obstacle)
-                if prover.has_tried(prop) and not on_bound:
+                if provers.real.has_tried(prop) and not on_bound:
                     note = no_proof(note.text, f"sets of states give none, because {obstacle}")
                 notes.append(note)
             verdicts[prop] = replace(verdicts[prop], notes=(*notes,))
-        if is_decided and prover.proved:
-            own = prover.report(prover.explored(None), verdicts)
+        if is_decided and provers.real.proved:
+            own = provers.report(provers.explored(None), verdicts)
             ran = {name: True for name, has_run in own.handlers.items() if has_run}
             return replace(own, runs=report.runs, handlers={**report.handlers, **ran})
-        prover.audit(is_interrupted=report.stopped == "interrupt")
-        cut_off = prover.cut_off_notes(verdicts)
-        warnings = (*report.warnings, *cut_off, *prover.warnings)
+        provers.audit(is_interrupted=report.stopped == "interrupt")
+        cut_off = provers.real.cut_off_notes(verdicts)
+        warnings = (*report.warnings, *cut_off, *provers.real.warnings)
         return replace(report, verdicts=verdicts, warnings=warnings)

@@ -33,6 +33,7 @@ kept or cut, and declines if one disagrees. Without `within`, `widening.py` supp
 
 A proof counts only if it covers the states of some real runs; see `confirmation.py`.
 
-`prover.py` gives the verdicts, `modes.py` lets the modes take turns, `attempt.py` is one search in
-one mode and bound, and the loops are in `kernel/state_sets/`.
+`prover.py` gives the verdicts in one `Lowering` of the steps, and `provers.py` lets the lowerings
+take turns. `modes.py` does that for the modes, `attempt.py` is one search in one mode and bound,
+and the loops are in `kernel/state_sets/`.
 """

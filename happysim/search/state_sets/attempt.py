@@ -53,8 +53,6 @@ _FIRST_TEST, _TEST_GROWTH = 256, 3
 # With fewer waiting boxes than this for each expanded one, a pass is near its end. It skips a test,
 # because its last boxes may refute more, and one new pass can then make up for all.
 _WAITING_NEAR_END = 1 / 3
-_ALARM = "it may depend on which attempt of a call an answer or a request belongs to"
-_ALARM_OF_RAISE = "a handler may raise if a retry gets the answer to an earlier attempt"
 _ORIGIN = origin("found by the search over sets of local states")
 
 
@@ -232,8 +230,8 @@ class Attempt:
             self.undecidable[prop] = check.obstacle
         elif not self.region.graph.has_real_runs:
             if prop is self._no_raise:
-                raise Declined(_ALARM_OF_RAISE)
-            self.undecidable[prop] = _ALARM
+                raise Declined(self.region.graph.alarm(prop))
+            self.undecidable[prop] = self.region.graph.alarm(prop)
         elif is_checked_when_idle(prop):
             self.undecidable[prop] = NEEDS_MESSAGES
         elif prop not in self._findings.decided and not self._confirm(prop, failure):
@@ -290,8 +288,3 @@ class Attempt:
             return
         if reason is not None:
             self._findings.cut_off[prop] = outside_bound.violation_note(prop, start, schedule)
-
-
-def is_alarm(obstacle: str) -> bool:
-    """Return whether `obstacle` is a failed check, in a graph that has no real runs."""
-    return obstacle in (_ALARM, _ALARM_OF_RAISE)

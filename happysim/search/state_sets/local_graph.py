@@ -166,6 +166,10 @@ class LocalGraph:
                 self.has_resend |= any(each.after == state and each.sends for each in known)
         return known
 
+    def alarm(self, prop: Property) -> str:
+        """Return why a check of `prop` may fail although `prop` holds, if it has no real runs."""
+        raise NotImplementedError
+
     def is_idle(self, slot: int, state: int) -> bool:
         """Return whether process `slot` can be in `state` while the whole system has stopped."""
         steps = self.transitions(slot, state, NONE)

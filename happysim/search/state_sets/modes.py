@@ -12,7 +12,7 @@ from happysim.sandbox.watchdog import AbandonedCall, abandoning_calls
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs import work as prices
 from happysim.search.state_sets.attempt import SLICE, Attempt, Findings
-from happysim.search.state_sets.declined import Declined
+from happysim.search.state_sets.declined import Alarm, Declined
 from happysim.search.state_sets.free_messages import FreeMode, Refuted
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.model import Mode, repeats_all
@@ -101,7 +101,10 @@ class Modes:
     def obstacle(self, prop: Property) -> str:
         """Return why no mode can decide `prop`, or "" if one still may."""
         reasons = [given_up.get(prop, "") for given_up in self.given_up.values()]
-        return reasons[-1] if all(reasons) else ""
+        if not all(reasons):
+            return ""
+        # An alarm says more than the limit at which another mode has given up after it.
+        return next((reason for reason in reasons if isinstance(reason, Alarm)), reasons[-1])
 
     def can_check_all(self, properties: Collection[Property]) -> bool:
         """Return whether one mode has given up none of `properties`."""
@@ -203,7 +206,7 @@ class RegionSearch:
             self._work[refuted.weaker] = self._work.pop(mode)
             return None
         except Declined as declined:
-            modes.given_up_by(mode).update(dict.fromkeys(self._wanted_by(mode), str(declined)))
+            modes.given_up_by(mode).update(dict.fromkeys(self._wanted_by(mode), declined.reason))
             self._attempts.pop(mode, None)
             return None
         if not self._attempts[mode].is_finished:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
-from typing import NamedTuple
+from typing import NamedTuple, final
 
 from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
@@ -20,7 +20,6 @@ from happysim.search.state_sets.chosen_bound import bounded_proof, notes_on_boun
 from happysim.search.state_sets.confirmation import UNCONFIRMED, disagreement
 from happysim.search.state_sets.covered import coverage_note, covered_faults
 from happysim.search.state_sets.declined import Declined
-from happysim.search.state_sets.extent import Extent
 from happysim.search.state_sets.growth import Growth
 from happysim.search.state_sets.idle import (
     NEVER_QUIESCENT,
@@ -28,12 +27,12 @@ from happysim.search.state_sets.idle import (
     reaches_quiescence,
 )
 from happysim.search.state_sets.local_graph import LocalGraph
-from happysim.search.state_sets.model import Mode
-from happysim.search.state_sets.modes import Modes, RegionSearch, modes_of
-from happysim.search.state_sets.obstacles import obstacle_in, obstacle_of
+from happysim.search.state_sets.lowering import Lowering
+from happysim.search.state_sets.modes import Modes, RegionSearch
+from happysim.search.state_sets.obstacles import obstacle_in
 from happysim.search.state_sets.region import NOT_PER_NODE, Region
 from happysim.search.state_sets.run_sizes import exceeded
-from happysim.search.state_sets.sizes import Quantity, Sizes
+from happysim.search.state_sets.sizes import Quantity, is_of_waits
 from happysim.search.state_sets.widening import Widening
 from happysim.search.vacuity.reached import Reached
 from happysim.spec import gate
@@ -45,7 +44,6 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Verdict
 from happysim.spec.witness import is_companion
-from happysim.worlds.world import World
 
 # The search of the widest bound gets this many turns for each of a narrower one.
 _TURNS_OF_WIDEST = 3
@@ -56,6 +54,7 @@ _WORK_FOR_SAMPLES = SECOND // 3
 _PART_FOR_SAMPLES = 1 / 8
 # The sample inside the last bound is longer, because the verdict names the evidence that it misses.
 _WORK_OF_LAST_SAMPLE = SECOND // 2
+_REAL_STEPS = Lowering()
 _UNFINISHED = "even the smallest bound takes longer"
 _UNBOUNDED = (
     "it needs more time, unless something grows that it cannot bound: a string, a float, a timer's "
@@ -70,11 +69,12 @@ class _Bounded(NamedTuple):
     limits: Limits
 
 
+@final
 class Prover(CheckedSearch):
-    """The search over sets of local states. `advance` gives it work.
+    """The search over the sets of local states of one `lowering`. `take_turn` gives it work.
 
     If it runs beside another search, `no_raise` is the `no_handler_raises` of that one, and
-    `reached` records its guided runs. If `scenario` has other steps than the user's, `real` is a
+    `reached` records its guided runs. A lowering with other steps than the user's needs `real`, a
     search of the user's, which makes all runs.
 
     Attributes:
@@ -91,9 +91,12 @@ class Prover(CheckedSearch):
         bounds: Bounds,
         no_raise: Property | None = None,
         reached: Reached | None = None,
+        *,
+        lowering: Lowering = _REAL_STEPS,
         real: CheckedSearch | None = None,
     ) -> None:
-        super().__init__(scenario, properties, bounds)
+        super().__init__(lowering.scenario_of(scenario), properties, bounds)
+        self.lowering = lowering
         self.reached = reached or Reached(properties)
         self._real = real or self
         self.properties[-1] = no_raise or self.properties[-1]
@@ -112,10 +115,12 @@ class Prover(CheckedSearch):
         self._is_outside = False
         self._graph: LocalGraph | None = None
         obstacle = obstacle_in(self)
-        self._obstacles = {prop: obstacle or self._obstacle_of(prop) for prop in self.properties}
+        self._obstacles = {
+            prop: obstacle or lowering.obstacle_of(prop, self.tables) for prop in self.properties
+        }
         self._constraint = bounds.within and MemoizedProperty("within", bound(bounds.within))
         self._functions = {
-            prop: _parts_of(MemoizedProperty.of(prop))
+            prop: lowering.parts_of(prop, self.tables)
             for prop in properties
             if not self._obstacles[prop] and prop.sort is not Sort.NO_RAISE
         }
@@ -125,19 +130,22 @@ class Prover(CheckedSearch):
             try:
                 self._start()
             except Declined as declined:
-                self._obstacles = dict.fromkeys(self.properties, str(declined))
+                self._obstacles = dict.fromkeys(self.properties, declined.reason)
 
-    def _obstacle_of(self, prop: Property) -> str:
-        return obstacle_of(prop, self.tables)
-
-    def _new_graph(self, starts: Sequence[World]) -> LocalGraph:
-        return LocalGraph(self, starts)
-
-    def _modes_of(self, graph: LocalGraph) -> list[Mode]:
-        return modes_of(graph)
-
-    def _extent_of(self, attempt: Attempt) -> Extent:
-        return Extent(attempt)
+    def lowered(self, properties: Collection[Property], lowering: Lowering) -> Prover:
+        """Return a prover of some of its `properties` in `lowering`. It decides none by a run."""
+        no_raise = self.properties[-1]
+        prover = Prover(
+            self.scenario,
+            [*properties],
+            self.bounds,
+            no_raise,
+            self.reached,
+            lowering=lowering,
+            real=self,
+        )
+        prover.began = self.began
+        return prover
 
     def _start(self) -> None:
         constraint = self._constraint
@@ -147,23 +155,39 @@ class Prover(CheckedSearch):
         if not self._names:
             raise Declined("no initial state satisfies the state constraint")
         worlds = [self.starts[each] for each in self._names]
-        graph = self._graph = self._new_graph(worlds)
+        graph = self._graph = self.lowering.graph_of(self, worlds)
         starts = [graph.states_of(each) for each in worlds]
         region = Region(graph, constraint, None)
         if any(region.exit_of(*each) for states in starts for each in enumerate(states)):
             raise Declined(NOT_PER_NODE)
-        modes = self._modes_of(graph)
+        modes = self.lowering.modes_of(graph)
         self._modes = Modes(self, self._names, modes, self._functions, self.findings)
-        growth = None if self.bounds.has_size_bound else Growth.uniform(Sizes(graph), starts)
-        wanted = [prop for prop in self._asked if not self._obstacles[prop]]
+        growth = None if self.bounds.has_size_bound else self.lowering.first_bound(graph, worlds)
+        wanted = self.wanted
         self._evidence = BoundEvidence(self._real, graph, self.reached)
         search = self._search_within(growth, wanted)
         self._widenings.append(Widening(search, wanted, self._search_within))
 
-    def _search_within(self, growth: Growth | None, wanted: Sequence[Property]) -> RegionSearch:
+    @property
+    def has_started(self) -> bool:
+        """Whether the scenario and one of the properties are of a kind that it can prove."""
+        return self._modes is not None
+
+    @property
+    def graph(self) -> LocalGraph:
+        """Its steps. It has them if it `has_started`."""
         assert self._graph is not None
+        return self._graph
+
+    @property
+    def wanted(self) -> list[Property]:
+        """The properties that it was asked for and has tried, and that have no verdict yet."""
+        done = self.decided | self.proved.keys()
+        return [prop for prop in self._asked if prop not in done and self.has_tried(prop)]
+
+    def _search_within(self, growth: Growth | None, wanted: Sequence[Property]) -> RegionSearch:
         assert self._modes is not None
-        region = Region(self._graph, self._constraint, growth)
+        region = Region(self.graph, self._constraint, growth)
         goals = [goal for prop in wanted for goal in self._goals_beyond(prop)]
         return RegionSearch(self._modes, region, [*wanted, *dict.fromkeys(goals)])
 
@@ -180,16 +204,7 @@ class Prover(CheckedSearch):
     @property
     def work(self) -> int:
         """The work so far."""
-        return self._own_work
-
-    @property
-    def _own_work(self) -> int:
         return self._modes.work + self._evidence.work if self._modes else 0
-
-    @property
-    def _leading_widenings(self) -> list[Widening]:
-        """The searches by which a caller decides how much work it gets."""
-        return self._widenings
 
     @property
     def _searches(self) -> list[RegionSearch]:
@@ -216,7 +231,7 @@ class Prover(CheckedSearch):
 
     def checks_all(self, properties: Collection[Property]) -> bool:
         """Return whether one mode is still checking all of `properties`."""
-        if self._modes is None or self.is_full or any(map(self._own_obstacle, properties)):
+        if self._modes is None or self.is_full or any(map(self.obstacle, properties)):
             return False
         return self._modes.can_check_all(properties)
 
@@ -229,11 +244,6 @@ class Prover(CheckedSearch):
     def has_resend(self) -> bool:
         """Whether it has seen a step whose messages keep a search of single states from ending."""
         return self._graph is not None and self._graph.has_resend
-
-    @property
-    def may_prove_retries(self) -> bool:
-        """Whether it is looking for a proof for any number of retries; see `retries/`."""
-        return False
 
     @property
     def has_bounded_proof(self) -> bool:
@@ -250,24 +260,22 @@ class Prover(CheckedSearch):
     @property
     def least_raises(self) -> int:
         """How often it has raised each limit of its widest bound, at least."""
-        return max((widening.least_raises for widening in self._leading_widenings), default=0)
+        return max((widening.least_raises for widening in self._widenings), default=0)
 
     @property
     def work_on_next_bound(self) -> int:
         """The work of its longest search that is under way."""
-        searches = (search for widening in self._leading_widenings for search in widening.searches)
+        searches = (search for widening in self._widenings for search in widening.searches)
         return max((search.work for search in searches), default=0)
 
-    def work_for_next_bound(self) -> float:
-        """Estimate all its work until it has finished a wider bound than those that it has."""
-        widenings = self._leading_widenings
-        return self.work + (widenings[0].work_left() if widenings else 0)
+    @property
+    def work_left(self) -> float:
+        """An estimate of its further work until it has finished a wider bound than it has."""
+        return self._widenings[0].work_left() if self._widenings else 0
 
     def worth_of_next_bound(self) -> float:
         """See `Widening.worth`."""
-        if self._leading_widenings:
-            return self._leading_widenings[0].worth()
-        return 1
+        return self._widenings[0].worth() if self._widenings else 1
 
     def stop_widening(self) -> None:
         """Free the states of its attempts. Do not call `advance` again."""
@@ -286,25 +294,30 @@ class Prover(CheckedSearch):
             for widening in self._widenings:
                 widening.close(properties)
 
-    def advance(self, work: float) -> Iterator[None]:
-        """Search until all its work so far is at least `work`. Yield after each small part."""
-        while self.work < work and self.is_active:
-            self.take_turn()
-            yield
-        check_hidden_state(self.scenario, self.tables)  # Before another search is misled.
+    def take_proofs_of(self, other: Prover) -> bool:
+        """Take over the new proofs and the warnings of `other`. Return whether it had a proof."""
+        self.warnings = self.warnings or other.warnings
+        done = self.decided | self.proved.keys()
+        new = {prop: verdict for prop, verdict in other.proved.items() if prop not in done}
+        self.proved |= new
+        self._close(new)
+        return bool(new)
+
+    def check_hidden_state(self) -> None:
+        """Raise an error if a handler has changed hidden state, before another search is misled."""
+        check_hidden_state(self.scenario, self.tables)
 
     def take_turn(self) -> None:
         """Search for a short while. Call it only while it `is_active`."""
         widening = self._next_widening()
         finished = widening.take_turn()
         self._take_findings(widening.search)
-        self._after_turn(widening.search.attempts if finished is None else [finished])
+        attempts = widening.search.attempts if finished is None else [finished]
+        for prop, why in self.lowering.obstacles_in(self.graph, attempts):
+            self._give_up(self.properties if prop is None else [prop], why)
         if finished is not None and not self.is_full:
             self._conclude(widening, finished)
-        self._close([prop for prop in widening.wanted if self._own_obstacle(prop)])
-
-    def _after_turn(self, attempts: Sequence[Attempt]) -> None:
-        """Give up the properties that the last turn of one of `attempts` has put out of reach."""
+        self._close([prop for prop in widening.wanted if self.obstacle(prop)])
 
     def _give_up(self, properties: Collection[Property], why: str) -> None:
         self._obstacles |= dict.fromkeys(properties, why)
@@ -377,11 +390,12 @@ class Prover(CheckedSearch):
         """
         if self.has_raised:  # Then it proves nothing.
             return True
-        work = self._own_work + self.reached.work
+        work = self.work + self.reached.work
         if limits:  # Its bounds share one part of the work.
             work -= self._work_at_confirmation
             self._work_at_confirmation += work
-        warning = disagreement(self._real, self._extent_of(attempt), limits, self.reached, work)
+        extent = self.lowering.extent_of(attempt, self._real.tables)
+        warning = disagreement(self._real, extent, limits, self.reached, work)
         if warning is None:
             return True
         self.warnings = (warning,)
@@ -404,15 +418,15 @@ class Prover(CheckedSearch):
         self._widenings.insert(self._widenings.index(widening) + 1, behind)
         widening.wanted = [prop for prop in widening.wanted if prop in proved or prop not in main]
         evidence = self._evidence
-        if self._own_work >= _WORK_BEFORE_EVIDENCE:
+        if self.work >= _WORK_BEFORE_EVIDENCE:
             self._update_evidence()
-        work_max = _WORK_FOR_SAMPLES + _PART_FOR_SAMPLES * self._own_work
+        work_max = _WORK_FOR_SAMPLES + _PART_FOR_SAMPLES * self.work
         widening.widen(cuts, evidence.needed(widening.wanted, limits, work_max), evidence.ceilings)
 
     def _update_evidence(self) -> None:
         """Find out what runs reach without a bound, and let later attempts look for it too."""
         for companion in self._evidence.update():
-            self._functions[companion] = _parts_of(MemoizedProperty.of(companion))
+            self._functions[companion] = self.lowering.parts_of(companion, self.tables)
             self.decided.add(companion)
 
     # -- results ---------------------------------------------------------------------------------
@@ -423,7 +437,7 @@ class Prover(CheckedSearch):
         return any(each.sort is Sort.NO_RAISE for each in self.decided)
 
     def _verdicts_without_run(self, properties: Sequence[Property]) -> dict[Property, Verdict]:
-        assert self._graph is not None
+        lowered = self.lowering.notes_on_proof(self.tables)
         unused = symmetry_notes(self.scenario, self.bounds, "by the search over sets of states")
         covered = gate.Covered(
             scenario=self.scenario,
@@ -434,7 +448,7 @@ class Prover(CheckedSearch):
             subsumes=gate.Subsumes.LOSSES,
             bounds="the state constraint" if self._is_outside else "",
             reduction=self.reduction_text(self.explored(None)),
-            notes=(coverage_note(self._graph), *unused),
+            notes=(coverage_note(self.graph), *unused, *lowered),
         )
         return gate.verdicts_on(properties, covered)
 
@@ -462,12 +476,14 @@ class Prover(CheckedSearch):
 
     def obstacle(self, prop: Property) -> str:
         """Return why `prop` cannot be decided, or "" if it still may be."""
-        return self._own_obstacle(prop)
-
-    def _own_obstacle(self, prop: Property) -> str:
         if self._obstacles[prop] or self._modes is None:
             return self._obstacles[prop]
         return self._modes.obstacle(prop)
+
+    def can_offer_bound(self, prop: Property) -> bool:
+        """Return whether it has a bound for `prop` that does not limit the calls."""
+        bounded = self._bounded.get(prop)
+        return bounded is not None and not any(map(is_of_waits, bounded.limits))
 
     def has_tried(self, prop: Property) -> bool:
         """Return whether `prop` and its scenario are of a kind that it can prove."""
@@ -481,7 +497,7 @@ class Prover(CheckedSearch):
         """
         if self.has_raised or prop.sort in (Sort.REACHABLE, Sort.NO_RAISE):
             return ()
-        if is_companion(prop) or (self._own_obstacle(prop) and prop not in self._bounded):
+        if is_companion(prop) or (self.obstacle(prop) and prop not in self._bounded):
             return ()
         if prop not in self._bounded:
             text = f"the search over sets of local states had no proof after {self.size_text}"
@@ -532,9 +548,3 @@ class Prover(CheckedSearch):
 def _needs_run(prop: Property) -> bool:
     """Return whether `prop` passes only if some run decides it."""
     return prop.sort is Sort.REACHABLE or prop.must_break
-
-
-def _parts_of(function: MemoizedProperty) -> list[MemoizedProperty]:
-    """Return the parts of a conjunction. Each reads fewer fields, and so has fewer combinations."""
-    parts = getattr(function, "parts", None)
-    return [function] if parts is None else [each for part in parts for each in _parts_of(part)]

@@ -25,6 +25,7 @@ from happysim.spec.witness import is_companion
 
 if TYPE_CHECKING:
     from happysim.search.state_sets.prover import Prover
+    from happysim.search.state_sets.provers import Provers
 
 # The seconds that the search gets to stop by itself at a limit, before the watchdog interrupts it.
 _PATIENCE = 0.2
@@ -46,50 +47,54 @@ class StateSets(TablePolicy):
     ) -> Report:
         """See `Policy`."""
         # For a quick start.
-        from happysim.search.state_sets.provers import prover_for  # noqa: PLC0415
+        from happysim.search.state_sets.prover import Prover  # noqa: PLC0415
+        from happysim.search.state_sets.provers import Provers  # noqa: PLC0415
 
         if has_liveness(properties):
             return explore_in_jobs(self, scenario, properties, bounds, progress)
-        prover = prover_for(scenario, properties, bounds)
+        prover = Prover(scenario, properties, bounds)
+        provers = Provers(prover)
         try:
             with (
                 rare_collection(OBJECTS_PER_COLLECTION),
                 prover.setting_uses_up(),
                 interruptible(_PATIENCE),
             ):
-                stopped = _search(prover, progress)
+                stopped = _search(provers, progress)
         except KeyboardInterrupt:
             stopped = "interrupt"
-        verdicts = {prop: _verdict(prover, prop, stopped) for prop in prover.properties}
+        verdicts = {prop: _verdict(provers, prop, stopped) for prop in prover.properties}
         for prop, verdict in verdicts.items():
             if verdict.unknown:
-                verdicts[prop] = replace(verdict, notes=prover.notes_on(prop, verdicts))
-        return prover.report(prover.explored(stopped), verdicts)
+                verdicts[prop] = replace(verdict, notes=provers.notes_on(prop, verdicts))
+        return provers.report(provers.explored(stopped), verdicts)
 
 
-def _search(prover: Prover, progress: Progress | None) -> str | None:
-    """Run `prover` to its end or to a limit. Return the `Report.stopped` of that."""
+def _search(provers: Provers, progress: Progress | None) -> str | None:
+    """Run `provers` to their end or to a limit. Return the `Report.stopped` of that."""
+    prover = provers.real
     deadline = prover.began + (prover.bounds.seconds or math.inf)
     announcements, found = Announcements(progress), prover.found
-    for count, _ in enumerate(prover.advance(math.inf), 1):
+    for count, _ in enumerate(provers.advance(math.inf), 1):
         announcements.add(found, found.__getitem__)
         if progress is not None and count % _SLICES_PER_PROGRESS == 0:
-            progress(prover.explored(None))
-        if time.perf_counter() > deadline and prover.is_active:
+            progress(provers.explored(None))
+        if time.perf_counter() > deadline and provers.is_active:
             return "seconds"
     if prover.is_full:
         return "worlds"
-    has_declined = any(prover.obstacle(each) for each in prover.properties if each not in found)
+    has_declined = any(provers.obstacle(each) for each in prover.properties if each not in found)
     return None if prover.proved and not has_declined else "done"
 
 
-def _verdict(prover: Prover, prop: Property, stopped: str | None) -> Verdict:
+def _verdict(provers: Provers, prop: Property, stopped: str | None) -> Verdict:
+    prover = provers.real
     decided = prover.proved | prover.found
     if prop in decided:
         return decided[prop]
     if is_companion(prop) and stopped == "done" and not _is_missing(prover, prop):
         return placeholder(prop)
-    if obstacle := prover.obstacle(prop):
+    if obstacle := provers.obstacle(prop):
         return Unknown(prop, reason=f"state_sets() cannot check it, because {obstacle}")
     if stopped in STOPPED:
         return Unknown(prop, reason=Stop(stopped, after=f" after {prover.size_text}").reason)

@@ -26,7 +26,8 @@ from happysim.invariants import Past
 from happysim.model.waiting.retries.crowds import CrowdScheduler
 from happysim.networks import ordered, tcp
 from happysim.search.runs.work import SECOND
-from happysim.search.state_sets.provers import prover_for
+from happysim.search.state_sets.prover import Prover
+from happysim.search.state_sets.provers import Provers
 from happysim.search.state_sets.retries.differences import difference_in
 from tests.oracles import retries_designs as designs
 
@@ -112,10 +113,11 @@ def owner_knows(world):
 
 def says(prop, text, **options):
     """Return the notes of a search for `prop` once they contain `text`. It must decide nothing."""
-    prover = prover_for(prop.scenario, [prop], replace(prop.scenario.bounds, **options))
+    real = Prover(prop.scenario, [prop], replace(prop.scenario.bounds, **options))
+    prover = Provers(real)
     for _ in range(30):
         for _ in prover.advance(prover.work + SECOND // 5):
-            assert prop not in prover.proved | prover.found
+            assert prop not in real.proved | real.found
         notes = " ".join((prover.obstacle(prop), *prover.notes_on(prop, {})))
         if text in notes:
             return notes

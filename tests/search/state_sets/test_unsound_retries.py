@@ -18,8 +18,9 @@ from happysim import (
     step_always,
 )
 from happysim.search.runs.work import SECOND
-from happysim.search.state_sets.provers import prover_for
-from happysim.search.state_sets.retries.ladder import Ladder
+from happysim.search.state_sets.ladder import Ladder
+from happysim.search.state_sets.prover import Prover
+from happysim.search.state_sets.retries.lowering import Retries
 
 
 @message
@@ -135,7 +136,7 @@ def two_takers():
 
 
 def is_proved_for_any_retries(prop):
-    ladder = Ladder(prover_for(prop.scenario, [prop], prop.scenario.bounds))
+    ladder = Ladder(Prover(prop.scenario, [prop], prop.scenario.bounds), Retries())
     while ladder.is_active:
         assert ladder.work < 5 * SECOND
         ladder.take_turn()

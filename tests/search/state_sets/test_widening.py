@@ -11,6 +11,7 @@ from happysim.invariants import agreement, single_leader_per_term
 from happysim.proofs import bounded_proof_of, state_sets
 from happysim.search.runs.work import SECOND
 from happysim.search.state_sets import prover
+from happysim.search.state_sets.provers import Provers
 from happysim.spec.scenario import Bounds
 from tests.support.kernels import one_kernel
 
@@ -199,7 +200,7 @@ def test_fields_are_raised_in_turn():
 def test_only_the_first_raise_of_each_of_several_limits_is_worth_the_whole_budget():
     prop = always(lambda: World.of(Counters("a")))(is_up)
     search = prover.Prover(prop.scenario, [prop], Bounds())
-    worths = [search.worth_of_next_bound() for _ in search.advance(SECOND // 200)]
+    worths = [search.worth_of_next_bound() for _ in Provers(search).advance(SECOND // 200)]
     assert worths[0] == 1
     assert worths[-1] == 1 / 4
 

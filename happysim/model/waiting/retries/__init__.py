@@ -6,5 +6,5 @@ failed check is only an *alarm*. Only `search/state_sets/retries/` uses it.
 - `named_calls.py`: a call is named by its content, so that a retry has the number of its attempt.
 - `crowds.py`: any number of identical runs of a callee are one message that repeats.
 - `runs.py`: what makes two runs identical.
-- `lowering.py`: the options and the numberings that all nodes of one search share.
+- `rules.py`: the options and the numberings that all nodes of one search share.
 """

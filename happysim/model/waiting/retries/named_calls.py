@@ -21,7 +21,7 @@ from happysim.model.node import own_fields
 from happysim.model.timer import WAKE, DataTimer, name_of
 from happysim.model.waiting.calling import Requests
 from happysim.model.waiting.calls import Answer
-from happysim.model.waiting.retries.lowering import IN_STEP, Ghost, Lowering, Naming, name_of_call
+from happysim.model.waiting.retries.rules import IN_STEP, Ghost, Naming, RetryRules, name_of_call
 from happysim.model.waiting.scheduler import Scheduler
 from happysim.model.waiting.tasks import (
     CALL_TIMEOUT,
@@ -76,7 +76,7 @@ class NamingScheduler(Scheduler):
 
     def __init__(self, node: Any, host: Host) -> None:
         super().__init__(node, host)
-        self._lowering: Lowering = host._site.lowering
+        self._lowering: RetryRules = host._site.lowering
         self._ghost = Ghost.of(node.call_numbers)
         node.call_numbers = Ghost(self._ghost.restarts, IN_STEP).numbers
         # The task whose call this step is about. Several may have its number.

@@ -1,6 +1,6 @@
 """What could tell the lowering for retries from the real one, so that it proves nothing.
 
-`Lowering.obstacle` has the rest: what only a step of a handler shows.
+`RetryRules.obstacle` has the rest: what only a step of a handler shows.
 """
 
 from __future__ import annotations

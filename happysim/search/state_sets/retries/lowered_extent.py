@@ -6,8 +6,8 @@ from collections.abc import Hashable
 
 from happysim.content.freeze import freeze
 from happysim.model.timer import BEGIN, name_of
-from happysim.model.waiting.retries.lowering import Lowering
 from happysim.model.waiting.retries.named_calls import WAIT_TIMERS
+from happysim.model.waiting.retries.rules import RetryRules
 from happysim.search.state_sets.attempt import Attempt
 from happysim.search.state_sets.extent import Extent
 from happysim.search.state_sets.retries.lowered_graph import WaitingNode
@@ -23,7 +23,7 @@ class LoweredExtent(Extent):
 
     def __init__(self, attempt: Attempt, real: Tables) -> None:
         self._real = real
-        self._lowering: Lowering = attempt.region.graph.tables.nodes[0].site.lowering
+        self._lowering: RetryRules = attempt.region.graph.tables.nodes[0].site.lowering
         super().__init__(attempt)
 
     def _key(self, slot: int, state: int) -> Hashable:

@@ -12,12 +12,14 @@ from happysim.kernel.state_sets.contract import NONE
 from happysim.model.client_role import has_lanes
 from happysim.model.waiting.calls import Answer, NodeCall
 from happysim.model.waiting.retries.crowds import member_in
-from happysim.model.waiting.retries.lowering import Ghost, Lowering, Naming, name_of_call
 from happysim.model.waiting.retries.named_calls import accepts
+from happysim.model.waiting.retries.rules import Ghost, Naming, RetryRules, name_of_call
 from happysim.model.waiting.retries.runs import Place, alone, must_stay, place_of, runs_in
 from happysim.model.waiting.tasks import Calling
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.state_sets.declined import Alarm
 from happysim.search.state_sets.local_graph import LocalGraph
+from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.step.local_step import UP
 from happysim.step.process import NodeProcess
@@ -28,6 +30,8 @@ from happysim.worlds.world import World
 
 # So many like runs that cannot form a crowd are taken to pile up forever.
 _PILE = 3
+_ALARM = Alarm("it may depend on which attempt of a call an answer or a request belongs to")
+_ALARM_OF_RAISE = Alarm("a handler may raise if a retry gets the answer to an earlier attempt")
 
 
 def lowered_scenario(scenario: Scenario, naming: Naming, places: Collection[Place]) -> Scenario:
@@ -35,7 +39,7 @@ def lowered_scenario(scenario: Scenario, naming: Naming, places: Collection[Plac
     first_calls: dict[Hashable, int] = {}
     for start in scenario.worlds.values():
         first_calls.update(_calls_in_flight(start))
-    tables = with_lowering(scenario.tables, Lowering(naming, places, first_calls))
+    tables = with_lowering(scenario.tables, RetryRules(naming, places, first_calls))
     made = replace(scenario)
     vars(made)["worlds"] = {name: renumber(each, tables) for name, each in scenario.worlds.items()}
     return made
@@ -101,13 +105,16 @@ class LoweredGraph(LocalGraph):
     has_real_runs = False
 
     def __init__(self, search: CheckedSearch, starts: Sequence[World]) -> None:
-        self.lowering: Lowering = search.tables.nodes[0].site.lowering
+        self.lowering: RetryRules = search.tables.nodes[0].site.lowering
         self.twins: set[Place] = set()
         self._examined: set[tuple[type, Frozen]] = set()
         self._ghosts: dict[Frozen, Ghost] = {}
         self._calls: dict[int, list[Calling]] = {}
         self._answers: dict[int, Answer | None] = {}
         super().__init__(search, starts)
+
+    def alarm(self, prop: Property) -> str:
+        return _ALARM_OF_RAISE if prop.sort is Sort.NO_RAISE else _ALARM
 
     def is_idle(self, slot: int, state: int) -> bool:
         node = self._node(slot, state)

@@ -1,4 +1,4 @@
-"""`Lowering`: the options and the numberings that all nodes share in one search for a proof."""
+"""`RetryRules`: the options and the numberings that all nodes share in one search for a proof."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ class Crowds(NamedTuple):
         )
 
 
-class Lowering:
+class RetryRules:
     """Names calls by `naming`, and has a crowd at each of `places`.
 
     The initial states have real calls. `first_calls` has the number of each, by its `name_of_call`.

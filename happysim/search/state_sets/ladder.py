@@ -1,40 +1,33 @@
-"""`Ladder`: the searches in the lowering for retries, from the coarsest to the most exact."""
+"""`Ladder`: the provers of one kind of lowering, from the coarsest to the most exact."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 
-from happysim.model.waiting.retries.lowering import Naming
-from happysim.model.waiting.retries.runs import Place
-from happysim.search.state_sets.attempt import is_alarm
+from happysim.search.state_sets.declined import Alarm
+from happysim.search.state_sets.lowering import Lowering
 from happysim.search.state_sets.prover import Prover
-from happysim.search.state_sets.retries.lowered_prover import LoweredProver
 from happysim.spec.property import Property
 from happysim.spec.witness import expects_run
 
 
 class Ladder:
-    """Tries to prove the properties of the prover `real` for any number of retries.
-
-    It names calls by their requests, and after an alarm also by the state of their node. A search
-    starts again if it has seen two identical runs, with a crowd at their place.
+    """Tries to prove the properties of the prover `real` in the lowering `first`, or a finer one.
 
     Attributes:
         current: The search that is under way, or the last one.
         ended: The earlier searches that have a proof, or one within a bound.
     """
 
-    def __init__(self, real: Prover) -> None:
+    def __init__(self, real: Prover, first: Lowering) -> None:
         self._real = real
         self._earlier_work = 0
         self._obstacles: dict[Property, str] = {}
-        self.ended: list[LoweredProver] = []
-        self.current = self._search(real.properties[:-1], Naming.REQUEST, ())
+        self.ended: list[Prover] = []
+        self.current = self._search(real.properties[:-1], first)
 
-    def _search(
-        self, properties: Collection[Property], naming: Naming, places: Collection[Place]
-    ) -> LoweredProver:
-        search = LoweredProver(self._real, [*properties], naming, places)
+    def _search(self, properties: Collection[Property], lowering: Lowering) -> Prover:
+        search = self._real.lowered(properties, lowering)
         search.mark_decided(self._real.decided | self._real.proved.keys())
         return search
 
@@ -44,7 +37,7 @@ class Ladder:
         return self._earlier_work + self.current.work
 
     @property
-    def searches(self) -> list[LoweredProver]:
+    def searches(self) -> list[Prover]:
         """The searches whose results stand."""
         return [*self.ended, self.current]
 
@@ -57,31 +50,32 @@ class Ladder:
         """Return why it cannot prove `prop`, or "" if it still may."""
         if prop in self._obstacles:
             return self._obstacles[prop]
-        if prop not in self.current.properties:
+        search = self.current
+        if prop not in search.properties:
             return ""
-        obstacle = self.current.obstacle(prop)
-        has_next_naming = self.current.naming is Naming.REQUEST and is_alarm(obstacle)
-        return "" if has_next_naming and self.is_active else obstacle
+        obstacle = search.obstacle(prop)
+        if isinstance(obstacle, Alarm) and self.is_active and search.lowering.finer(search.graph):
+            return ""
+        return obstacle
 
     def take_turn(self) -> None:
         """Search for a short while. Call it only while it `is_active`."""
         search = self.current
         search.take_turn()
-        if search.twins or not search.is_active:
-            self._start_next()
+        lowering = search.lowering.corrected(search.graph)
+        if search.is_active:
+            if lowering != search.lowering:
+                self._start_next(lowering)
+        elif not search.is_full and (finer := lowering.finer(search.graph)):
+            self._start_next(finer)
 
-    def _start_next(self) -> None:
-        """Start another search, if that may prove a property which the current one cannot."""
+    def _start_next(self, lowering: Lowering) -> None:
+        """Start a search of `lowering`, if that may prove a property which the last one cannot."""
         search = self.current
         done = search.decided | search.proved.keys()
         left = [prop for prop in search.properties[:-1] if prop not in done]
-        naming = search.naming
-        if not search.is_active:
-            if naming is Naming.STATE or search.is_full:
-                return
-            naming = Naming.STATE
         obstacles = {prop: search.obstacle(prop) for prop in left}
-        kept = [prop for prop in left if not obstacles[prop] or is_alarm(obstacles[prop])]
+        kept = [prop for prop in left if not obstacles[prop] or isinstance(obstacles[prop], Alarm)]
         if not search.is_active and all(map(expects_run, kept)):
             return
         self._obstacles |= {prop: obstacles[prop] for prop in left if prop not in kept}
@@ -89,4 +83,4 @@ class Ladder:
         if search.proved or search.has_bounded_proof:
             self.ended.append(search)
         search.stop_widening()
-        self.current = self._search(kept, naming, search.places | search.twins)
+        self.current = self._search(kept, lowering)
