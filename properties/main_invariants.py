@@ -2,7 +2,7 @@
 
 The crash may hit any node and lose its unsynced writes. Messages arrive in any order.
 
-  one_leader_per_term      Raft's elections, up to term 2
+  one_leader_per_term      Raft's elections, for all terms
   fencing_tokens_increase  a lock on Raft, in 1 term and 4 log entries: a lease expires, and a
                            second client gets the lock
   replicas_converge        CRDT stores that gossip 2 concurrent writes to a register
@@ -30,7 +30,7 @@ LEASE_SECONDS = 2.0
 
 
 @slow
-@bounded(by=state_sets(), within=max_term(2))
+@bounded(by=state_sets())
 def raft(kind: type[RaftNode] = RaftNode) -> World:
     """Servers as in figure 2 of the Raft paper, from their initial state."""
     servers = [kind.basic(name, no_op=False) for name in SERVERS]

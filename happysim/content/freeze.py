@@ -23,6 +23,7 @@ from happysim.content.describe import describe, described_by, in_python
 from happysim.content.freeze_errors import freeze_error
 from happysim.content.freezers import (
     FREEZERS,
+    WITH_OWN_FREEZER,
     Unfreezable,
     category_of,
     freeze_in_python,
@@ -117,6 +118,18 @@ def freeze_as_atom(kind: type) -> None:
     They must be immutable and hashable, and have a deterministic `repr`.
     """
     FREEZERS[kind] = keep_as_atom
+
+
+def freeze_with(
+    kind: type, freezer: Callable[[Any], Frozen], thawer: Callable[[tuple[Any, ...]], Any]
+) -> None:
+    """Let `freezer` and `thawer` convert the instances of the immutable class `kind`.
+
+    A frozen one must be a tuple that starts with `kind`. No two thawed ones are shared.
+    """
+    FREEZERS[kind] = lambda value, entered: freezer(value)
+    WITH_OWN_FREEZER.add(kind)
+    _THAWERS[kind] = thawer
 
 
 def thaw(frozen: Frozen) -> Any:

@@ -187,7 +187,8 @@ FREEZERS: dict[type, Callable[[Any, set[int]], Hashable]] = {
     StableFrozenSet: _freeze_frozenset,
     bytearray: _freeze_bytearray,
 }
-_FREEZERS_BUILT_IN = frozenset(FREEZERS)
+# The classes whose freezer the native codec must not replace by a rule of its own.
+WITH_OWN_FREEZER = set(FREEZERS)
 
 
 def freezer_for(kind: type) -> Callable[[Any, set[int]], Hashable]:
@@ -233,6 +234,6 @@ def category_of(kind: type) -> str:
         return "generated" if hasattr(kind, "happysim_frozen_as") else "hooked"
     if freezer is keep_as_atom:
         return "atom"
-    if freezer is reject or kind in _FREEZERS_BUILT_IN or standard_name(kind):
+    if freezer is reject or kind in WITH_OWN_FREEZER or standard_name(kind):
         return "unknown"
     return "dataclass"

@@ -13,6 +13,7 @@ from happysim.invariants.accessors import Accessor, NodeClasses, make_property, 
 from happysim.invariants.brief_holds import brief_holds
 from happysim.invariants.skipped import skipped_classes
 from happysim.invariants.subjects import Subjects
+from happysim.model.counters.pasts import matters_for_equality
 from happysim.model.note import Note
 from happysim.spec.property import Property
 from happysim.spec.property_marks import SKIPPED
@@ -53,7 +54,8 @@ def single_leader_per_term(
         if not is_leader(node):
             return terms
         now = read.read("term", node)
-        return terms if any(same(now, term) for term in terms) else (*terms, now)
+        is_new = matters_for_equality(now, led) and not any(same(now, term) for term in terms)
+        return (*terms, now) if is_new else terms
 
     led: Past[tuple[Any, ...]] = read.past((), with_term, is_leader)
 

@@ -12,6 +12,7 @@ from happysim.invariants.accessors import Accessor, NodeClasses, make_property, 
 from happysim.invariants.differences import difference_between
 from happysim.invariants.ignored_parts import reject_ignored_parts
 from happysim.invariants.subjects import Subjects
+from happysim.model.counters.pasts import by_side
 from happysim.model.node import Node
 from happysim.sandbox.annotations import signature
 from happysim.spec.continuation_rule import ruled_out_text
@@ -261,7 +262,7 @@ def monotonic(
             return history
         if not read.is_up(node):
             return history if across_crashes else _ValueHistory(history.has_changed)
-        now = read.read("field", node)
+        now = by_side(read.read("field", node), past)
         if not history.values:
             return history._replace(values=(now,))
         [highest] = history.values

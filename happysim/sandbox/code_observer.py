@@ -45,7 +45,9 @@ class CodeObserver:
     using it after the first calls.
     """
 
-    def __init__(self, report: Callable[[FrameType], bool], after_run: Callable[[], None]) -> None:
+    def __init__(
+        self, report: Callable[[FrameType], bool], after_run: Callable[[], None] = lambda: None
+    ) -> None:
         self.is_needed_throughout = False
         self._report = report
         self._after_run = after_run
@@ -57,6 +59,10 @@ class CodeObserver:
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle as None, because another process observes its own code."""
         return type(None), ()
+
+    def beside(self, report: Callable[[FrameType], bool]) -> CodeObserver:
+        """Return an observer that does what this one does, and also calls `report`."""
+        return CodeObserver(lambda frame: self._report(frame) & report(frame), self._after_run)
 
     def run(self, function: Callable[..., _T], *args: Any) -> _T:
         """Return `function(*args)`, and report the functions that begin meanwhile."""

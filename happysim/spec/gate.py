@@ -70,6 +70,7 @@ class Covered:
         collisions: The risk that two states were taken for one, or "".
         reduction: See `Holds`.
         assumed: See `Holds`.
+        covers: See `Holds`.
         is_by_solver: Whether a solver has covered the states, without visiting them.
         unreached: The reason to give for a `reachable` property that no state satisfies.
         notes: The engine's notes on a proof.
@@ -85,6 +86,7 @@ class Covered:
     collisions: str = ""
     reduction: str = ""
     assumed: str = ""
+    covers: str = ""
     is_by_solver: bool = False
     unreached: str = "no reachable state satisfies it"
     notes: tuple[Note, ...] = ()
@@ -153,6 +155,7 @@ def _proof(prop: Property, covered: Covered) -> Verdict:
             proved=covered.is_by_solver,
             reduction=covered.reduction,
             assumed=covered.assumed,
+            covers=covered.covers,
             notes=covered.notes,
         )
     if covered.bounds:

@@ -105,6 +105,7 @@ class Holds(Verdict):
         start: The name of the initial state of `schedule`, if the scenario has several.
         proved: True if a solver proved the property instead of visiting states.
         reduction: The state space reduction that was used, or an empty string.
+        covers: The counters and clocks of which the proof covers all values, or an empty string.
         waiting: For `converges`, the number of states that were not checked because a client is
             deadlocked: it waits for a response, and only faults are enabled.
         endless: For `converges`, and for a `quiescent` property of programs, a cycle of steps that
@@ -124,6 +125,7 @@ class Holds(Verdict):
     assumed: str = ""
     run_kind: RunKind | None = field(default=None, compare=False, kw_only=True)
     all_runs_end: bool = field(default=False, compare=False, kw_only=True)
+    covers: str = field(default="", kw_only=True)
 
     @property
     def rules(self) -> RunRules:
@@ -140,12 +142,13 @@ class Holds(Verdict):
             return f"Holds (reached in {_steps(self.schedule)})"
         how = "proved" if self.proved else "exhaustive"
         within = f" within {self.bounds}" if self.bounds else ""
+        covers = f", for {self.covers}" if self.covers else ""
         reduction = f", {self.reduction}" if self.reduction else ""
         states = count_of(self.waiting, "state")
         waiting = f"; deadlock in {states}: a client waits forever" if self.waiting else ""
         endless = "; some runs never become quiescent" if self.endless else ""
         assumed = f", {self.assumed}" if self.assumed else ""
-        return f"Holds ({how}{within}{reduction}{assumed}{waiting}{endless})"
+        return f"Holds ({how}{within}{covers}{reduction}{assumed}{waiting}{endless})"
 
 
 @dataclass(frozen=True)

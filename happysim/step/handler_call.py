@@ -75,6 +75,8 @@ def new_host(
     host._bad_records = state.bad_records
     host._disk_is_full = state.full
     host._on_sync = partial(process._freeze, node, process.name, where, state.fields)
+    if process.prepare_host is not None:
+        process.prepare_host(host)
     return host
 
 

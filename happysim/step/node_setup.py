@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
-from typing import NamedTuple, TypeVar
+from typing import Any, ClassVar, NamedTuple, TypeVar
 
 from happysim.content.freeze import Frozen, thaw_attributes
 from happysim.model.adoption.adopted import assumed_of
@@ -66,6 +66,8 @@ class NodeSetup(SiteOwner):
     faults: Faults
     after_raise: AfterRaise = AfterRaise.END
     call_seconds: float | None = None
+    # A subclass may define this method, which gets each new host before its handler does.
+    prepare_host: ClassVar[Callable[[Any, Any], None] | None] = None
 
     def __post_init__(self) -> None:
         check_class(self.kind)

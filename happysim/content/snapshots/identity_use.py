@@ -19,6 +19,8 @@ from happysim.sandbox.reachable_code import ReachableCode
 TRUSTED = sys.stdlib_module_names | {"attr", "happysim", "pydantic"}
 _CONSTRUCTORS = "__init__", "__post_init__", "__attrs_post_init__", "__new__", "__setstate__"
 _COMPARISONS = "__eq__", "__ne__", "__lt__", "__le__", "__gt__", "__ge__"
+# A compiled handler that waits has its sentinels in these variables.
+_COMPILERS_SENTINELS = "_hs", "_hs_unbound"
 # Bound early, because the determinism check replaces the built-in.
 _id = id
 
@@ -101,14 +103,14 @@ def _depends_on_identity(function: FunctionType) -> bool:
     for code in nested_code(function.__code__):
         if function.__name__ not in _CONSTRUCTORS and _bypasses_frozen(code):
             return True
-        if None in _identity_operands(code):
+        if None in identity_operands(code):
             return True
     return False
 
 
 def compares_variables(function: FunctionType) -> bool:
     """Return whether `function`, unless it is a comparison, has a variable after an `is`."""
-    operands = map(_identity_operands, nested_code(function.__code__))
+    operands = map(identity_operands, nested_code(function.__code__))
     return function.__name__ not in _COMPARISONS and any(None in found for found in operands)
 
 
@@ -141,7 +143,7 @@ def _sentinels_of(function: FunctionType) -> Iterator[Constant]:
 def compared_globals(function: FunctionType) -> Iterator[tuple[Any, str]]:
     """Yield the value and the dotted name of each global that follows an `is` in `function`."""
     for code in nested_code(function.__code__):
-        for path in filter(None, _identity_operands(code)):
+        for path in filter(None, identity_operands(code)):
             value = function.__globals__.get(path[0])
             for name in path[1:]:
                 value = getattr(value, "__dict__", {}).get(name)
@@ -149,7 +151,7 @@ def compared_globals(function: FunctionType) -> Iterator[tuple[Any, str]]:
 
 
 @lru_cache(maxsize=8192)
-def _identity_operands(code: CodeType) -> set[tuple[str, ...] | None]:
+def identity_operands(code: CodeType) -> set[tuple[str, ...] | None]:
     """Return the right operand of each `is` in `code`, and None for a use of `id`.
 
     A global is its name and those of its attributes, a constant is (), and a variable is None.
@@ -170,7 +172,7 @@ def _identity_operands(code: CodeType) -> set[tuple[str, ...] | None]:
             operand = names
             if step.argval == "id":
                 found.add(None)
-        elif step.opname == "LOAD_CONST":
+        elif step.opname == "LOAD_CONST" or _loads_sentinel(step.opname, names):
             operand = ()
         elif step.opname == "LOAD_ATTR":
             operand = operand and (*operand, step.argval)
@@ -179,3 +181,8 @@ def _identity_operands(code: CodeType) -> set[tuple[str, ...] | None]:
         elif step.opname != "EXTENDED_ARG":
             operand = None
     return found
+
+
+def _loads_sentinel(opname: str, names: tuple[Any, ...]) -> bool:
+    is_load = opname == "LOAD_DEREF" or "LOAD_FAST" in opname
+    return is_load and names[-1] in _COMPILERS_SENTINELS

@@ -151,6 +151,7 @@ def verdict_fields(verdict: Verdict, notes: Iterable[str] = ()) -> Fields:
             "proved": verdict.proved,
             "reduction": verdict.reduction or None,
             "assumed": verdict.assumed or None,
+            "covers": verdict.covers or None,
             "blocked_states": verdict.waiting,
             "has_endless_runs": bool(verdict.endless),
         }

@@ -11,6 +11,7 @@ from typing import Any
 
 from happysim.content.freeze import freeze
 from happysim.errors import FreezeError
+from happysim.model.counters.forks import reject, running_forks
 from happysim.model.node import own_fields
 from happysim.model.waiting.interruptions import functions_behind
 from happysim.sandbox.class_cache import cache_by_node_class
@@ -34,6 +35,8 @@ def may_change(condition: Any, kind: type) -> bool:
     if code not in known:
         functions = sandboxed(None, functions_behind, kind, function)
         known[code] = any(_has_change(reached.__code__) for reached in functions)
+    if known[code] and running_forks() is not None:
+        reject("waits for a condition that may change a field")  # A counter may not show that.
     return known[code]
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import replace
 from functools import cached_property
@@ -9,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from happysim.search.exhaustive.search import Exhaustive
 from happysim.search.interleaved.shares import Spent
-from happysim.search.runs.work import SECOND
+from happysim.search.runs.work import PART_FOR_COUNTERS, SECOND
 from happysim.search.state_sets.obstacles import obstacle_in, obstacle_note
 from happysim.search.vacuity.reached import Reached
 from happysim.spec.bounded_proof import no_proof
@@ -36,6 +37,12 @@ _WORK_OF_SMALL_PROOF = SECOND // 10
 # gets this share up to this much work, although its first bounds cut something.
 _SHARE_FOR_RETRIES = 2
 _WORK_FOR_RETRIES = SECOND
+# The proof for all values of the counters begins after this much work of the others, in which they
+# find most bugs. Most such proofs then end within the second amount. Beyond that it gets this share
+# of their work, up to its part of the budget.
+_WORK_BEFORE_COUNTERS = SECOND // 4
+_FIRST_WORK_FOR_COUNTERS = SECOND
+_SHARE_FOR_COUNTERS = 2
 # Without `within`, the user may be after a bug. So that share then grows by one for this much work.
 _WORK_PER_SHARE = SECOND
 # After this part of the budget, it gives way to a breadth-first search that may end. With
@@ -105,7 +112,7 @@ class ProofTurns:
     @property
     def budget_work(self) -> int:
         """See `Participant`."""
-        return self._provers.work if self._provers else 0
+        return self._provers.work + self._provers.work_on_counters if self._provers else 0
 
     @property
     def proved(self) -> Mapping[Property, Verdict]:
@@ -141,10 +148,12 @@ class ProofTurns:
             work_since_last_turn = other_work - self._other_work
             self._due += self._share(provers, spent, other_work) * work_since_last_turn
             self._other_work = other_work
+            yield from provers.advance_counters(self._due_to_counters(other_work))
             if spare and self._has_stopped is None and not self._is_worth_widening(provers):
                 self._has_stopped = self._seems_endless
             if self._has_stopped:
                 provers.stop_widening()
+                self._give_up_witnesses(provers, other_work + provers.work)
                 return
             due = self._due if self._is_ordered else self._due + spare
             if provers.has_resend and not self._is_ordered:
@@ -155,6 +164,13 @@ class ProofTurns:
             while provers.is_active and self._is_about_to_finish(provers, due):
                 yield from provers.advance(provers.work * (1 + _ADVANCE_STEP))
             self._give_up_witnesses(provers, other_work + provers.work)
+
+    def _due_to_counters(self, other_work: int) -> float:
+        if other_work < _WORK_BEFORE_COUNTERS:
+            return 0
+        budget = self._search.bounds.budget
+        most = PART_FOR_COUNTERS * budget.limit if budget else math.inf
+        return min(max(_SHARE_FOR_COUNTERS * other_work, _FIRST_WORK_FOR_COUNTERS), most)
 
     def _is_about_to_finish(self, provers: Provers, due: float) -> bool:
         """Return whether a little more than the work `due` is likely to finish a long attempt."""

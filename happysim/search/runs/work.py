@@ -109,6 +109,13 @@ SET_TRACKED_SHARE = 0.8
 SET_REPEATED = 6
 # A step that is listed in a run which confirms a proof.
 SET_LISTED_STEP = 10
+# On counters: the factor on the price of a handler call, the extra work of a new local state, and
+# that of each fork of a property.
+COUNTER_CALL_FACTOR = 3
+COUNTER_STATE = 30
+COUNTER_CHECK = 60
+# The most of a budget that a proof on counters gets.
+PART_FOR_COUNTERS = 1 / 4
 # What its kernel does, in hundredths; see `Prices` in `kernel/state_sets/contract.py`.
 SET_KERNEL = {"arc": 1, "closure": 200, "successor": 60, "box": 400, "combination": 12}
 

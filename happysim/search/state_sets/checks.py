@@ -36,6 +36,7 @@ class Check:
     """The base of all checks in `region`. It evaluates `function`, which takes so many `worlds`.
 
     Attributes:
+        function: What it evaluates, if anything.
         obstacle: Why the last `FAILED` cannot be a violation that a run would show, or "".
         prop: The property that it checks, if any.
     """
@@ -45,7 +46,8 @@ class Check:
 
     def __init__(self, region: Region, function: MemoizedProperty | None, worlds: int = 1) -> None:
         self._region, self._graph = region, region.graph
-        self._function, self._worlds = function, worlds
+        self.function = function
+        self._worlds = worlds
         # The keys of the parts that were read, by process and then for the shared state.
         self._reads: list[dict[tuple[Any, ...], None]] = [{} for _ in range(self._graph.count + 1)]
         self._known_reads: set[tuple[Any, ...]] = set()
@@ -72,6 +74,10 @@ class Check:
     def evaluate(self, classes: Sequence[int]) -> int:
         """See `SetModel.evaluate`."""
         raise NotImplementedError
+
+    def marks_of(self, slot: int, state: int) -> Hashable:
+        """Return a value that is the same for the local states that it cannot tell apart."""
+        return self._marks(slot, NONE, state)
 
     def fields_read(self, slot: int) -> int:
         """Return a mask of the fields of process `slot` that it has read."""
@@ -120,17 +126,17 @@ class Check:
 
         An error counts as a failure. If the state is reachable, its replay raises again.
         """
-        assert self._function is not None
+        assert self.function is not None
         columns = zip(*[self._arguments(self._examples[each]) for each in classes], strict=True)
-        evaluations = self._function.evaluations
+        evaluations = self.function.evaluations
         surcharges = self._graph.tables.surcharges
         charged = surcharges.total
         try:
-            result = self._function(*map(self._graph.world, columns))
+            result = self.function(*map(self._graph.world, columns))
         except BaseException as error:
             raise_unless_of_user_code(error)
             result = Evaluation(str(error), local=True, reads=self._all_reads())
-        calls = self._function.evaluations - evaluations
+        calls = self.function.evaluations - evaluations
         self._graph.work += prices.SET_COMBINATION + prices.CHECK * calls
         self._graph.work += surcharges.total - charged
         return None if self._refine(result.reads) else result
@@ -178,8 +184,8 @@ class ConstraintCheck(Check):
     def _reads_of(self, slot: int) -> Iterable[tuple[Any, ...]]:
         if not self._region.is_per_node:
             return super()._reads_of(slot)
-        assert self._function is not None
-        reads = self._function.all_reads()
+        assert self.function is not None
+        reads = self.function.all_reads()
         return [read for read in reads if read[1] in OF_STATES and read[2] == slot]
 
     def evaluate(self, classes: Sequence[int]) -> int:
@@ -233,6 +239,8 @@ class PropertyCheck(Check):
         has_hidden_steps |= region.graph.tables.loses_in_outages
         # So does the delivery of an ignored message, which is a step on ordered links.
         has_hidden_steps |= region.graph.network.is_weaker
+        # A real step may change a value, and leave the state that stands for it as it is.
+        has_hidden_steps |= region.graph.merges_values
         self.scope = Scope(states=has_hidden_steps or not is_of_steps, steps=is_of_steps)
         self.prop, self.is_outside = prop, False
         self.checks_outside = outside_bound.is_checked(prop) and region.graph.has_real_runs
@@ -240,8 +248,8 @@ class PropertyCheck(Check):
 
     def has_passed(self, *worlds: World) -> bool:
         """Return whether the function has passed on states that it cannot tell from `worlds`."""
-        assert self._function is not None
-        result = self._function.cached(*worlds)
+        assert self.function is not None
+        result = self.function.cached(*worlds)
         return result is not None and result.wrong is None
 
     def _is_of_interest(self, slot: int, before: int, after: int) -> bool:

@@ -28,7 +28,7 @@ from happysim.search.state_sets.fair_run import FairRun
 from happysim.search.state_sets.local_graph import LocalGraph, Transition
 from happysim.search.state_sets.modes import declining_hangs
 from happysim.search.state_sets.region import Region
-from happysim.search.state_sets.sizes import RISES_MIN, Quantity, Sizes
+from happysim.search.state_sets.sizes import RISES_MIN, Quantity, Sizes, is_of_calls
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.worlds.world import World
 
@@ -49,12 +49,14 @@ class RunGrowth(NamedTuple):
             None if it showed neither, or could not be made.
         largest: The largest size of a field.
         local_states: The number of local states that it has visited.
+        only_counts: Whether some integer keeps growing, and no container. Calls are left out.
     """
 
     longest: int = 0
     goes_on: bool | None = None
     largest: int = 0
     local_states: int = 0
+    only_counts: bool = False
 
     @property
     def may_be_finite(self) -> bool:
@@ -126,7 +128,9 @@ class GreedyRun:
             goes_on = True
         longest = max(self._rises.values(), default=0)
         largest = max(self._records.values(), default=0)
-        return RunGrowth(longest, goes_on, largest, len(self._seen))
+        growing = [quantity for quantity in self.growing() if not is_of_calls(quantity)]
+        only_counts = bool(goes_on and growing) and not any(each.is_length for each in growing)
+        return RunGrowth(longest, goes_on, largest, len(self._seen), only_counts)
 
     @property
     def visited(self) -> list[tuple[int, int]]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from happysim.search.checked_search import CheckedSearch
 from happysim.search.state_sets.declined import Alarm
 from happysim.search.state_sets.lowering import Lowering
 from happysim.search.state_sets.prover import Prover
@@ -14,20 +15,23 @@ from happysim.spec.witness import expects_run
 class Ladder:
     """Tries to prove the properties of the prover `real` in the lowering `first`, or a finer one.
 
+    `witness` makes the runs that confirm a proof, if `real` cannot.
+
     Attributes:
         current: The search that is under way, or the last one.
         ended: The earlier searches that have a proof, or one within a bound.
     """
 
-    def __init__(self, real: Prover, first: Lowering) -> None:
+    def __init__(self, real: Prover, first: Lowering, witness: CheckedSearch | None = None) -> None:
         self._real = real
+        self._witness = witness
         self._earlier_work = 0
         self._obstacles: dict[Property, str] = {}
         self.ended: list[Prover] = []
         self.current = self._search(real.properties[:-1], first)
 
     def _search(self, properties: Collection[Property], lowering: Lowering) -> Prover:
-        search = self._real.lowered(properties, lowering)
+        search = self._real.lowered(properties, lowering, self._witness)
         search.mark_decided(self._real.decided | self._real.proved.keys())
         return search
 

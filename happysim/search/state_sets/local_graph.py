@@ -61,6 +61,8 @@ class LocalGraph:
 
     # False if its steps are not those of the user's scenario, so that no run of it can be replayed.
     has_real_runs = True
+    # True if one of its local states or messages may stand for real ones with different values.
+    merges_values = False
 
     def __init__(self, search: CheckedSearch, starts: Sequence[World]) -> None:
         self.tables = tables = search.tables
@@ -169,6 +171,10 @@ class LocalGraph:
     def alarm(self, prop: Property) -> str:
         """Return why a check of `prop` may fail although `prop` holds, if it has no real runs."""
         raise NotImplementedError
+
+    def may_repeat(self, message: int) -> bool:
+        """Return whether `message` stands for any number of messages, in every mode."""
+        return False
 
     def is_idle(self, slot: int, state: int) -> bool:
         """Return whether process `slot` can be in `state` while the whole system has stopped."""

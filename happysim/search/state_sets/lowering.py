@@ -69,6 +69,10 @@ class Lowering:
         """Return the lowering to try after an alarm in `graph`, if there is one."""
         return None
 
+    def covered_text(self, tables: Tables) -> str:
+        """Return `Holds.covers` for a proof in its `tables`."""
+        return ""
+
     def notes_on_proof(self, tables: Tables) -> tuple[Note, ...]:
         """Return the notes that say what else a proof in its `tables` covers."""
         return ()

@@ -151,7 +151,7 @@ class Model:
         graph, steps = self._graph, []
         for after, sends, change, crashes, effect in self._transitions(slot, state, message):
             is_loop = after == state and not (change or crashes or is_pending)
-            repeats = self._mode.repeats[slot] or is_loop
+            repeats = self._mode.repeats[slot] or is_loop or any(map(graph.may_repeat, sends))
             is_exit = after == NONE or self._region.exit_of(slot, after) is not None
             unfree = sends
             if sends and not is_exit:

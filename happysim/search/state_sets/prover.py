@@ -32,7 +32,7 @@ from happysim.search.state_sets.modes import Modes, RegionSearch
 from happysim.search.state_sets.obstacles import obstacle_in
 from happysim.search.state_sets.region import NOT_PER_NODE, Region
 from happysim.search.state_sets.run_sizes import exceeded
-from happysim.search.state_sets.sizes import Quantity, is_of_waits
+from happysim.search.state_sets.sizes import Quantity, is_of_calls, is_of_waits
 from happysim.search.state_sets.widening import Widening
 from happysim.search.vacuity.reached import Reached
 from happysim.spec import gate
@@ -54,6 +54,8 @@ _WORK_FOR_SAMPLES = SECOND // 3
 _PART_FOR_SAMPLES = 1 / 8
 # The sample inside the last bound is longer, because the verdict names the evidence that it misses.
 _WORK_OF_LAST_SAMPLE = SECOND // 2
+# An integer that is still cut at this limit may be a counter.
+_HIGH_LIMIT = 3
 _REAL_STEPS = Lowering()
 _UNFINISHED = "even the smallest bound takes longer"
 _UNBOUNDED = (
@@ -110,6 +112,7 @@ class Prover(CheckedSearch):
         # The widest bound is the first.
         self._widenings: list[Widening] = []
         self._turns = 0
+        self._work_at_start = 0
         # The work, with that of the guided runs, when it last confirmed a bounded proof.
         self._work_at_confirmation = 0
         self._is_outside = False
@@ -132,8 +135,16 @@ class Prover(CheckedSearch):
             except Declined as declined:
                 self._obstacles = dict.fromkeys(self.properties, declined.reason)
 
-    def lowered(self, properties: Collection[Property], lowering: Lowering) -> Prover:
-        """Return a prover of some of its `properties` in `lowering`. It decides none by a run."""
+    def lowered(
+        self,
+        properties: Collection[Property],
+        lowering: Lowering,
+        real: CheckedSearch | None = None,
+    ) -> Prover:
+        """Return a prover of some of its `properties` in `lowering`. It decides none by a run.
+
+        The runs of its second witness are those of `real`, by default its own.
+        """
         no_raise = self.properties[-1]
         prover = Prover(
             self.scenario,
@@ -142,7 +153,7 @@ class Prover(CheckedSearch):
             no_raise,
             self.reached,
             lowering=lowering,
-            real=self,
+            real=real or self,
         )
         prover.began = self.began
         return prover
@@ -156,6 +167,7 @@ class Prover(CheckedSearch):
             raise Declined("no initial state satisfies the state constraint")
         worlds = [self.starts[each] for each in self._names]
         graph = self._graph = self.lowering.graph_of(self, worlds)
+        self._work_at_start = graph.work
         starts = [graph.states_of(each) for each in worlds]
         region = Region(graph, constraint, None)
         if any(region.exit_of(*each) for states in starts for each in enumerate(states)):
@@ -204,7 +216,7 @@ class Prover(CheckedSearch):
     @property
     def work(self) -> int:
         """The work so far."""
-        return self._modes.work + self._evidence.work if self._modes else 0
+        return self._work_at_start + (self._modes.work + self._evidence.work if self._modes else 0)
 
     @property
     def _searches(self) -> list[RegionSearch]:
@@ -249,6 +261,14 @@ class Prover(CheckedSearch):
     def has_bounded_proof(self) -> bool:
         """Whether it has finished a bound of its own."""
         return bool(self._bounded)
+
+    @property
+    def has_only_cut_counters(self) -> bool:
+        """Whether a finished bound has let an integer get high, and has cut no container."""
+        limits = [pair for bounded in self._bounded.values() for pair in bounded.limits.items()]
+        of_data = {quantity: size for quantity, size in limits if not is_of_calls(quantity)}
+        is_high = max(of_data.values(), default=0) >= _HIGH_LIMIT
+        return is_high and not any(quantity.is_length for quantity in of_data)
 
     @property
     def lacks_evidence(self) -> bool:
@@ -448,6 +468,7 @@ class Prover(CheckedSearch):
             subsumes=gate.Subsumes.LOSSES,
             bounds="the state constraint" if self._is_outside else "",
             reduction=self.reduction_text(self.explored(None)),
+            covers=self.lowering.covered_text(self.tables),
             notes=(coverage_note(self.graph), *unused, *lowered),
         )
         return gate.verdicts_on(properties, covered)

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import replace
-from functools import cached_property, partial
+from functools import cache, cached_property, partial
 
 from happysim.kernel.contract import Exploration
 from happysim.model.note import Note
@@ -14,7 +15,7 @@ from happysim.search.state_sets.endless_growth import RunGrowth, growth_of
 from happysim.search.state_sets.ladder import Ladder
 from happysim.search.state_sets.prover import Prover
 from happysim.search.state_sets.retries.differences import difference_in
-from happysim.spec.missing_proof import UnprovedRetries
+from happysim.spec.missing_proof import UnprovedRetries, no_proof_for_all_values
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
@@ -26,10 +27,14 @@ _HEAD_START = SECOND // 20
 # show bugs. The second share applies if a greedy run has run out of new states.
 _SHARE = 4
 _SHARE_IF_FINITE = 1 / 8
+# The same for counters, if no other search runs.
+_SHARE_OF_COUNTERS = 8
 
 
 class Provers:
-    """The prover `real`, and a `Ladder` for any number of retries if a handler waits.
+    """The prover `real`, a `Ladder` for any number of retries, and one for all values of counters.
+
+    The last one has an account of its own, so it takes no work from the others.
 
     `growth` returns how the fields and the calls of the scenario grow, if the caller knows that.
 
@@ -39,16 +44,18 @@ class Provers:
 
     def __init__(self, real: Prover, growth: Callable[[], RunGrowth] | None = None) -> None:
         self.real = real
-        self._growth = growth or partial(growth_of, real)
+        self._growth = growth or cache(partial(growth_of, real))
         self._has_waits = real.tables.has_waiting_handlers
         self._retries: Ladder | None = None
+        self._counters: Ladder | None = None
         # The search of a ladder that has given the last proof.
         self._with_proof: Prover | None = None
         self._has_stopped = False
 
     @property
     def _lowered(self) -> list[Prover]:
-        return [] if self._retries is None else self._retries.searches
+        ladders = filter(None, (self._retries, self._counters))
+        return [search for ladder in ladders for search in ladder.searches]
 
     @cached_property
     def _difference(self) -> str:
@@ -65,11 +72,21 @@ class Provers:
             return False
         if ladder is not None:
             return ladder.is_active
-        return not (self._has_stopped or all(map(expects_run, real.wanted)) or self._difference)
+        return not (all(map(expects_run, real.wanted)) or self._difference)
 
     @property
     def _can_try_retries(self) -> bool:
-        return self._has_waits and self._can_climb(self._retries)
+        return self._has_waits and not self._has_stopped and self._can_climb(self._retries)
+
+    @property
+    def may_prove_counters(self) -> bool:
+        """Whether more work may give a proof for all values. It makes a greedy run to find out."""
+        if self.real.bounds.within is not None or not self._can_climb(self._counters):
+            return False
+        if self._counters is not None or self._growth().only_counts:
+            return True
+        # A greedy run may come to an early end, such as a finished job.
+        return self.leader.has_only_cut_counters
 
     @property
     def may_prove_retries(self) -> bool:
@@ -87,12 +104,17 @@ class Provers:
 
     @property
     def work(self) -> int:
-        """The work so far."""
+        """The work so far, without `work_on_counters`."""
         return self.real.work + (self._retries.work if self._retries else 0)
 
     @property
+    def work_on_counters(self) -> int:
+        """The work so far on a proof for all values."""
+        return self._counters.work if self._counters else 0
+
+    @property
     def is_active(self) -> bool:
-        """Whether more work may decide a property."""
+        """Whether `advance` may still decide a property."""
         return self.real.is_active or self._can_try_retries
 
     def advance(self, work: float) -> Iterator[None]:
@@ -101,6 +123,25 @@ class Provers:
             self._take_turn()
             yield
         self.real.check_hidden_state()
+
+    def advance_counters(self, work: float) -> Iterator[None]:
+        """Like `advance`, for the proof for all values."""
+        while self.work_on_counters < work and self.may_prove_counters:
+            if self._counters is None:
+                from happysim.search.state_sets.counters.lowering import Counters  # noqa: PLC0415
+
+                self._counters = Ladder(self.real, Counters())
+            self._climb(self._counters)
+            yield
+        self.real.check_hidden_state()
+
+    def advance_all(self) -> Iterator[None]:
+        """Let `advance` and `advance_counters` take turns until neither can go on."""
+        while self.is_active or self.may_prove_counters:
+            yield from self.advance(self.work + _HEAD_START)
+            if self.real.has_cut or not self.is_active:
+                due = _SHARE_OF_COUNTERS * self.work if self.is_active else math.inf
+                yield from self.advance_counters(due)
 
     def _take_turn(self) -> None:
         if not self._is_turn_of_retries():
@@ -136,8 +177,9 @@ class Provers:
     def stop_widening(self) -> None:
         """See `Prover`."""
         self._has_stopped = True
-        for search in self.real, *self._lowered:
-            search.stop_widening()
+        self.real.stop_widening()
+        if self._retries is not None:
+            self._retries.current.stop_widening()
 
     # -- for the shares of work ------------------------------------------------------------------
 
@@ -168,6 +210,14 @@ class Provers:
 
     def notes_on(self, prop: Property, verdicts: Mapping[Property, Verdict]) -> tuple[Note, ...]:
         """See `Prover`."""
+        notes = self._notes_on_bound(prop, verdicts)
+        if self._counters is None or self.real.has_raised or expects_run(prop):
+            return notes
+        return (*notes, no_proof_for_all_values(self._counters.obstacle(prop)))
+
+    def _notes_on_bound(
+        self, prop: Property, verdicts: Mapping[Property, Verdict]
+    ) -> tuple[Note, ...]:
         # A bound for retries is the better one, because it does not limit the calls.
         with_bound = [search for search in self._lowered if search.can_offer_bound(prop)]
         if with_bound:

@@ -57,7 +57,7 @@ def is_of_waits(quantity: Quantity) -> bool:
     return quantity.path[0] not in quantity.kind.happysim_fields
 
 
-def is_of_calls(limit: Limit) -> bool:
+def is_of_calls(limit: Limit | Quantity) -> bool:
     """Return whether `limit` is on a number of open calls or of runs that wait."""
     root, *inner = limit.path
     return root == OPEN_CALLS or (root.endswith(RUNS) and not inner)

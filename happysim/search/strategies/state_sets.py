@@ -75,11 +75,11 @@ def _search(provers: Provers, progress: Progress | None) -> str | None:
     prover = provers.real
     deadline = prover.began + (prover.bounds.seconds or math.inf)
     announcements, found = Announcements(progress), prover.found
-    for count, _ in enumerate(provers.advance(math.inf), 1):
+    for count, _ in enumerate(provers.advance_all(), 1):
         announcements.add(found, found.__getitem__)
         if progress is not None and count % _SLICES_PER_PROGRESS == 0:
             progress(provers.explored(None))
-        if time.perf_counter() > deadline and provers.is_active:
+        if time.perf_counter() > deadline and (provers.is_active or provers.may_prove_counters):
             return "seconds"
     if prover.is_full:
         return "worlds"

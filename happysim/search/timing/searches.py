@@ -11,7 +11,7 @@ from happysim.errors import HappysimError, ScenarioError
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.model.faults import unlimited
-from happysim.model.note import assumption
+from happysim.model.note import Note, assumption
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.exhaustive.outlook import Frontier
 from happysim.search.runs import work as prices
@@ -38,7 +38,7 @@ _ZONES_MAX = 400_000
 _SMALL_PROOF = prices.SECOND // 3
 # Guided runs get their whole share if live runs have at most this many steps on average.
 _SHORT_RUN = 220
-_READS_CLOCK = "a handler reads its clock"
+READS_CLOCK = "a handler reads its clock"
 _RECOVERS_UNTIMED = "@recovers cannot give a handler its clock; use @eventually"
 _JUST_SET = assumption(
     "the timers and messages of the initial state count as set and sent at time 0"
@@ -54,6 +54,7 @@ class Search:
     property. `errors` has those that it raised for a declined one. It `is_complete` if it has
     visited every state. Its `suspicion` is a run that may be stuck. `time_readers` are declined
     because they or the state constraint read the time. `handlers` has the titles of those that ran.
+    `warnings` go into the report.
     """
 
     name, share = "", 1.0
@@ -71,6 +72,7 @@ class Search:
         self.declined: dict[Property, str] = {}
         self.errors: dict[Property, PropertyError] = {}
         self.suspicion: Suspicion | None = None
+        self.warnings: list[Note] = []
         self.seen_marks = 0  # See `ProductSpace`.
         self._hits: list[Hit] = []
 
@@ -123,7 +125,7 @@ class Search:
             if isinstance(error, PropertyError):
                 self.time_readers.update(self.search.properties)
             reader = (
-                "a property reads the time" if isinstance(error, PropertyError) else _READS_CLOCK
+                "a property reads the time" if isinstance(error, PropertyError) else READS_CLOCK
             )
             self.declined = dict.fromkeys(self.search.properties, reader) | self.declined
         return is_about_time

@@ -1,15 +1,17 @@
-"""How each strategy checks a world that declares a `Timing`. Four searches take turns:
+"""How each strategy checks a world that declares a `Timing`. Five searches take turns:
 
 - The untimed search (`untimed.py`) allows every timed run, so what holds in it is proved. One of
   its violations counts only if its steps can be given times. Otherwise it is of no more use for
   that property.
 - The search over zones (`search/zones/`) proves or breaks small models that read no clock.
+- The proof for any clock (`any_clock.py`) takes over if a handler reads one.
 - Live runs (`sim/adversary/`) have the cheapest steps.
 - Guided runs (`guided_runs.py`) restart from rare states, and inject every kind of fault. For a
   liveness property they are the only runs, and are continued without faults (`stuck_runs.py`).
 
-The default has all four, an exhaustive strategy the first two, a random one the last two, and any
-other only the first. Turns are measured in work (`search/runs/work.py`), so no result depends on
+The default has all, `state_sets()` the first three, any other exhaustive strategy the first two, a
+random one the last two, and the rest only the first.
+Turns are measured in work (`search/runs/work.py`), so no result depends on
 the machine.
 
 Only live runs show the time to a property. The others try one that reads it with a stopped clock
@@ -41,6 +43,8 @@ from happysim.search.runs.work import SECOND
 from happysim.search.schedule import follow_under
 from happysim.search.strategies.portfolio import portfolio
 from happysim.search.strategies.replay import Replay
+from happysim.search.strategies.state_sets import StateSets
+from happysim.search.timing.any_clock import AnyClock
 from happysim.search.timing.liveness import TimedStalls, examined
 from happysim.search.timing.plans import Follower, Manner, timed_like
 from happysim.search.timing.searches import Guided, Search, Zones
@@ -121,6 +125,8 @@ class TimedCheck(TurnLoop):
         self.samplers = (
             timed_runs(search, own.get("seed", 1)) if is_default or can.is_sampling else []
         )
+        if is_default or isinstance(chosen, StateSets):
+            self.proofs.append(AnyClock(self.untimed, self.samplers))
         self._side = SideRuns(search, chosen)
         self.cleanup.callback(self._side.jobs.close)
         self._stopped_proofs = self._proofs_with_stopped_clocks(own.get("seed", 1))
@@ -184,8 +190,10 @@ class TimedCheck(TurnLoop):
             if complete[-1] is self.untimed:
                 return replace(self.untimed.report, verdicts=verdicts, seconds=self.seconds)
             explored = complete[-1].explored
-        handlers = {name: True for runs in self._all_runs for name in runs.handlers}
-        warnings: list[str] = []
+        handlers = {
+            name: True for each in (*self.proofs, *self._all_runs) for name in each.handlers
+        }
+        warnings: list[str] = [note for proof in self.proofs for note in proof.warnings]
         for prop in undecided:
             if suspicion := self._suspicions.get(prop):
                 warnings.append(suspicion.note_on(prop))

@@ -93,6 +93,8 @@ class LocalSteps:
     """The numbered local states and messages of some processes, and the steps between them."""
 
     symmetric: tuple[tuple[str, ...], ...] = ()
+    # Whether these are not the user's own steps; see `with_lowering`.
+    is_lowered = False
 
     def __init__(self, processes: Sequence[Process], network: Delivery, faults: Faults) -> None:
         self.processes = tuple(processes)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Callable, Sequence
+from dataclasses import fields, replace
 from functools import cache
-from typing import Any
+from typing import Any, TypeVar
 
 from happysim.errors import ScenarioError
 from happysim.model.choice import BUDGETS, OF_NETWORK
@@ -20,6 +20,8 @@ from happysim.worlds.tables.rows import Cell
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.tables.tcp_tables import TcpTables
 from happysim.worlds.world import World
+
+_Node = TypeVar("_Node", bound=NodeProcess)
 
 
 def renumber(world: World, tables: Tables, loose: bool = False) -> World:
@@ -149,10 +151,12 @@ def _like(
     return made
 
 
-def with_lowering(tables: Tables, lowering: Any) -> Tables:
+def with_lowering(
+    tables: Tables, lowering: Any, convert: Callable[[NodeProcess], NodeProcess] | None = None
+) -> Tables:
     """Return new, empty tables like `tables`, whose nodes have that `Site.lowering`.
 
-    They have no symmetry, because the names of calls have none.
+    `convert` may replace each of them. They have no symmetry, because the names of calls have none.
     """
     processes: list[Process] = []
     for process in tables.processes:
@@ -160,13 +164,20 @@ def with_lowering(tables: Tables, lowering: Any) -> Tables:
             site = process.site.copy()
             site.send_log = process.site.send_log
             site.lowering = lowering
-            processes.append(replace(process, site=site))
+            node = replace(process, site=site)
+            processes.append(node if convert is None else convert(node))
         else:
             processes.append(replace(process))
     made = _like(tables, processes, tables.faults, symmetric=())
+    made.is_lowered = True
     made.step_log = None  # Real coroutines repeat only real steps.
     made.share_settings_of(tables)
     return made
+
+
+def as_subclass(kind: type[_Node], node: NodeProcess, **more: Any) -> _Node:
+    """Return a process of the subclass `kind` with the settings of `node`, and with `more`."""
+    return kind(**{setting.name: getattr(node, setting.name) for setting in fields(node)}, **more)
 
 
 def with_pasts(tables: Tables, pasts: Sequence[Past[Any]]) -> Tables:
@@ -180,8 +191,7 @@ def with_pasts(tables: Tables, pasts: Sequence[Past[Any]]) -> Tables:
 
 
 def _has_other_symmetry(own: Tables, tables: Tables) -> bool:
-    is_lowered = any(node.site.lowering is not None for node in tables.nodes)
-    return own.symmetric != tables.symmetric and not is_lowered
+    return own.symmetric != tables.symmetric and not tables.is_lowered
 
 
 def _shape(tables: Tables) -> list[Any]:
@@ -193,8 +203,8 @@ def _shape(tables: Tables) -> list[Any]:
             shape.append((each.name, each.script.function, each.script.arguments))
         else:
             # A crash restores a node's constructor values, so they are then part of the shape.
-            fields = zip(each.made_with, each.kind.happysim_durable, strict=True)
+            columns = zip(each.made_with, each.kind.happysim_durable, strict=True)
             wipes = tables.faults.wipes
-            kept = [m for m, keeps in fields if wipes or (not keeps and tables.faults.crashes)]
+            kept = [m for m, keeps in columns if wipes or (not keeps and tables.faults.crashes)]
             shape.append((each.name, each.kind, kept))
     return shape

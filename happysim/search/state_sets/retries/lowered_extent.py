@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable
+from typing import Any
 
 from happysim.content.freeze import freeze
 from happysim.model.timer import BEGIN, name_of
@@ -32,7 +33,7 @@ class LoweredExtent(Extent):
     def _key_of_real(self, slot: int, state: int) -> Hashable:
         return self._common_part(self._real, slot, state)
 
-    def _common_part(self, tables: Tables, slot: int, state: int) -> Hashable:
+    def _common_part(self, tables: Tables, slot: int, state: int) -> tuple[int, Any]:
         """Return what the local `state` of `tables` has in common with its form in the others."""
         node = WaitingNode.of(tables, slot, state)
         if node is None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Hashable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -34,12 +34,25 @@ _ALARM = Alarm("it may depend on which attempt of a call an answer or a request 
 _ALARM_OF_RAISE = Alarm("a handler may raise if a retry gets the answer to an earlier attempt")
 
 
-def lowered_scenario(scenario: Scenario, naming: Naming, places: Collection[Place]) -> Scenario:
-    """Return `scenario` with new tables, which have that `naming`, and crowds at `places`."""
+def lowered_scenario(
+    scenario: Scenario,
+    naming: Naming,
+    places: Collection[Place],
+    convert: Callable[[NodeProcess], NodeProcess] | None = None,
+) -> Scenario:
+    """Return `scenario` with new tables, which have that `naming`, and crowds at `places`.
+
+    `convert` is as for `with_lowering`.
+    """
     first_calls: dict[Hashable, int] = {}
     for start in scenario.worlds.values():
         first_calls.update(_calls_in_flight(start))
-    tables = with_lowering(scenario.tables, RetryRules(naming, places, first_calls))
+    rules = RetryRules(naming, places, first_calls)
+    return in_tables(scenario, with_lowering(scenario.tables, rules, convert))
+
+
+def in_tables(scenario: Scenario, tables: Tables) -> Scenario:
+    """Return a copy of `scenario` whose initial states are in these other `tables`."""
     made = replace(scenario)
     vars(made)["worlds"] = {name: renumber(each, tables) for name, each in scenario.worlds.items()}
     return made

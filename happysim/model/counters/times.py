@@ -1,0 +1,137 @@
+"""`Time`: a reading of a clock that may show anything, or a number that is computed from one.
+
+Code may add to one, subtract, multiply, divide by a constant, and compare. The result is again any
+finite number. Within one call, its comparisons with constants agree with each other, and `a < b`
+agrees with `a - b < 0`. So a delay that a handler has checked is not negative.
+"""
+
+from __future__ import annotations
+
+from math import inf, isfinite, isnan
+from typing import Any
+
+from happysim.content.freeze import Frozen, freeze_with
+from happysim.model.counters.forks import Caller, Unknown, current_forks, reject, running_forks
+from happysim.model.counters.opaque import Opaque
+
+# A bound is a constant, and -1 for just below it, 0 for itself, or 1 for just above it.
+_Bound = tuple[float, int]
+_FINITE: tuple[_Bound, _Bound] = (-inf, 1), (inf, -1)
+
+
+class Time(Opaque):
+    """An `unknown` number of the class `kind`, or its negation."""
+
+    __slots__ = ("_is_negated", "_kind", "_unknown")
+
+    def __init__(
+        self, kind: type, unknown: Unknown | None = None, is_negated: bool = False
+    ) -> None:
+        self._kind = kind
+        self._unknown = unknown or Unknown(None)
+        self._is_negated = is_negated
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:  # type: ignore[override]
+        return self._kind
+
+    def _is_below(self, other: Any, or_equal: bool) -> bool:
+        if self is other:
+            return or_equal
+        if type(other) is Time:
+            return bool((self - other)._is_below(0, or_equal))
+        _kind_of(other)
+        if isinstance(other, Opaque):
+            return current_forks().fork()
+        if self._is_negated:
+            return not (-self)._is_below(-other, not or_equal)
+        return _is_within(self._unknown, other, or_equal)
+
+    def __neg__(self) -> Time:
+        return Time(self._kind, self._unknown, not self._is_negated)
+
+    def __abs__(self) -> Time:
+        return -self if self < 0 else self
+
+    def __add__(self, other: Any) -> Time:
+        kind = _kind_of(other)
+        if not isinstance(other, Opaque) and not isfinite(other):
+            reject("computes with a time and an infinite number")
+        return Time(float if kind is float else self._kind)
+
+    __radd__ = __rsub__ = __mul__ = __rmul__ = __add__
+
+    def __sub__(self, other: Any) -> Time:
+        difference = self + other
+        if type(other) is not Time or self._is_negated or other._is_negated:
+            return difference
+        known = current_forks().memory
+        if (other._unknown, self._unknown) in known:
+            return Time(difference._kind, known[other._unknown, self._unknown], is_negated=True)
+        unknown = known.setdefault((self._unknown, other._unknown), difference._unknown)
+        return Time(difference._kind, unknown)
+
+    def __floordiv__(self, other: Any) -> Time:
+        if isinstance(other, Opaque) or other == 0:
+            reject("may divide by zero")
+        return self + other
+
+    __mod__ = __floordiv__
+
+    def __truediv__(self, other: Any) -> Time:
+        return self // other + 0.0
+
+    def __round__(self, digits: int | None = None) -> Time:
+        return Time(int if digits is None else self._kind)
+
+    def __floor__(self) -> Time:
+        return Time(int)
+
+    __ceil__ = __trunc__ = __floor__
+
+
+def _kind_of(other: Any) -> type:
+    """Return the class of the number `other`, if a time may meet it."""
+    kind: type = other.__class__
+    if kind not in (int, float, bool) or (type(other) is float and isnan(other)):
+        reject(f"computes with a time and a {kind.__name__}")
+    return kind
+
+
+def _is_within(unknown: Unknown, constant: float, or_equal: bool) -> bool:
+    """Return whether `unknown` is below `constant`, or also equal to it. Fork if that is open."""
+    forks = current_forks()
+    least, greatest = forks.memory.get(unknown, _FINITE)
+    last: _Bound = constant, 0 if or_equal else -1
+    if greatest <= last:
+        return True
+    if least > last:
+        return False
+    if forks.fork():
+        forks.memory[unknown] = least, last
+        return True
+    forks.memory[unknown] = (constant, 1 if or_equal else 0), greatest
+    return False
+
+
+def note_frozen(is_one_value: bool) -> None:
+    """Note that an unknown value is being frozen. Code may compare the result, or show it."""
+    forks = running_forks()
+    if forks is None:
+        return
+    forks.on_text()
+    forks.has_frozen |= not is_one_value
+    if forks.has_frozen and forks.caller is Caller.PAST:
+        reject("keeps a counter or a time")
+
+
+def _freeze_time(time: Time) -> Frozen:
+    note_frozen(is_one_value=False)
+    return Time, time._kind.__name__
+
+
+def _thaw_time(frozen: tuple[Any, ...]) -> Time:
+    return Time(float if frozen[1] == "float" else int)
+
+
+freeze_with(Time, _freeze_time, _thaw_time)
