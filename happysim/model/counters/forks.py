@@ -80,8 +80,8 @@ class Forks:
     Attributes:
         results: The result of each comparison of unknown values, forked or not.
         count: How often it has forked.
-        has_text: Whether a property has turned an unknown value into text.
-        has_frozen: Whether it has frozen one that may stand for several values.
+        has_failed: Whether a property has begun to describe a violation. The rest of its run then
+            does not matter, and it counts as violated.
         on_text: Called before a property gets the text or the frozen form of an unknown value.
         type_errors: Those that were created meanwhile.
         memory: What `times.py` knows of its values.
@@ -92,8 +92,7 @@ class Forks:
         self.caller = caller
         self.results: list[bool] = []
         self.count = 0
-        self.has_text = False
-        self.has_frozen = False
+        self.has_failed = False
         self.on_text: Callable[[], object] = _nothing
         self.type_errors: list[TypeError] = []
         self.memory: dict[Hashable, Any] = {}
@@ -106,6 +105,8 @@ class Forks:
         """Return True in one run, and False in another."""
         if self.caller is Caller.PAST:
             reject("compares counters or times")
+        if self.has_failed:
+            return True
         self.count += 1
         if self.count > _FORKS_MAX:
             reject("may loop over a counter or a time")
@@ -144,6 +145,14 @@ class Forks:
             return -1
         return inf
 
+    def note_text(self) -> None:
+        """Note that the code gets the text of an unknown value, which only a violation may have."""
+        if self.caller is not Caller.PROPERTY:
+            reject("turns a counter or a time into text")
+        self.check()
+        self.on_text()
+        self.has_failed = True
+
     def note_rejection(self, action: str) -> str:
         """Record that the code does `action`, in case it catches the error. Return the reason."""
         self._rejection = self._rejection or f"{self.caller.value} {action}"
@@ -151,6 +160,8 @@ class Forks:
 
     def check(self) -> None:
         """Raise `Unsupported` if the finished run may differ from one on real values."""
+        if self.has_failed:
+            return
         # Code in C rejects an unknown value by a `TypeError`, where it accepts a real one.
         if any(error.__traceback__ is not None for error in self.type_errors):
             self.note_rejection("may raise a TypeError")

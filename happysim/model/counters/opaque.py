@@ -8,7 +8,7 @@ from collections.abc import Callable
 from types import CodeType, FrameType
 from typing import Any, NoReturn, Self
 
-from happysim.model.counters.forks import Caller, current_forks, reject, running_forks
+from happysim.model.counters.forks import current_forks, reject, running_forks
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.type_calls import View
 
@@ -66,12 +66,8 @@ class Opaque(View):
         return 0
 
     def __repr__(self) -> str:
-        forks = running_forks()
-        if forks is not None:
-            if forks.caller is not Caller.PROPERTY:
-                reject("turns a counter or a time into text")
-            forks.on_text()
-            forks.has_text = True
+        if (forks := running_forks()) is not None:
+            forks.note_text()
         return "<any value>"
 
     def __format__(self, specification: str) -> str:

@@ -120,9 +120,11 @@ def note_frozen(is_one_value: bool) -> None:
     if forks is None:
         return
     forks.on_text()
-    forks.has_frozen |= not is_one_value
-    if forks.has_frozen and forks.caller is Caller.PAST:
+    if is_one_value or forks.caller is Caller.HANDLER:
+        return
+    if forks.caller is Caller.PAST:
         reject("keeps a counter or a time")
+    forks.note_text()
 
 
 def _freeze_time(time: Time) -> Frozen:

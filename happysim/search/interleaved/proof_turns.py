@@ -38,11 +38,12 @@ _WORK_OF_SMALL_PROOF = SECOND // 10
 _SHARE_FOR_RETRIES = 2
 _WORK_FOR_RETRIES = SECOND
 # The proof for all values of the counters begins after this much work of the others, in which they
-# find most bugs. Most such proofs then end within the second amount. Beyond that it gets this share
-# of their work, up to its part of the budget.
+# find most bugs. Most such proofs then end within the second amount.
 _WORK_BEFORE_COUNTERS = SECOND // 4
-_FIRST_WORK_FOR_COUNTERS = SECOND
+_FIRST_WORK_FOR_COUNTERS = SECOND // 3
+# Its share after that, and its share while its sets are so costly that it is unlikely to end.
 _SHARE_FOR_COUNTERS = 2
+_SHARE_IF_COSTLY = 1 / 24
 # Without `within`, the user may be after a bug. So that share then grows by one for this much work.
 _WORK_PER_SHARE = SECOND
 # After this part of the budget, it gives way to a breadth-first search that may end. With
@@ -148,7 +149,7 @@ class ProofTurns:
             work_since_last_turn = other_work - self._other_work
             self._due += self._share(provers, spent, other_work) * work_since_last_turn
             self._other_work = other_work
-            yield from provers.advance_counters(self._due_to_counters(other_work))
+            yield from self._turn_of_counters(provers, other_work)
             if spare and self._has_stopped is None and not self._is_worth_widening(provers):
                 self._has_stopped = self._seems_endless
             if self._has_stopped:
@@ -165,12 +166,14 @@ class ProofTurns:
                 yield from provers.advance(provers.work * (1 + _ADVANCE_STEP))
             self._give_up_witnesses(provers, other_work + provers.work)
 
-    def _due_to_counters(self, other_work: int) -> float:
+    def _turn_of_counters(self, provers: Provers, other_work: int) -> Iterator[None]:
         if other_work < _WORK_BEFORE_COUNTERS:
-            return 0
+            return
         budget = self._search.bounds.budget
         most = PART_FOR_COUNTERS * budget.limit if budget else math.inf
-        return min(max(_SHARE_FOR_COUNTERS * other_work, _FIRST_WORK_FOR_COUNTERS), most)
+        least = max(_FIRST_WORK_FOR_COUNTERS, _SHARE_IF_COSTLY * other_work)
+        due = min(_SHARE_FOR_COUNTERS * other_work, most)
+        yield from provers.advance_counters(due, due_if_costly=least)
 
     def _is_about_to_finish(self, provers: Provers, due: float) -> bool:
         """Return whether a little more than the work `due` is likely to finish a long attempt."""

@@ -109,9 +109,10 @@ SET_TRACKED_SHARE = 0.8
 SET_REPEATED = 6
 # A step that is listed in a run which confirms a proof.
 SET_LISTED_STEP = 10
-# On counters: the factor on the price of a handler call, the extra work of a new local state, and
-# that of each fork of a property.
-COUNTER_CALL_FACTOR = 3
+# On counters: the extra work of a run of a handler, in ordinary calls. Then that of a comparison,
+# of a new local state, and of a run of a property.
+COUNTER_RUN = 2
+COUNTER_COMPARISON = 12
 COUNTER_STATE = 30
 COUNTER_CHECK = 60
 # The most of a budget that a proof on counters gets.

@@ -5,11 +5,16 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.runs.work import SECOND
 from happysim.search.state_sets.declined import Alarm
 from happysim.search.state_sets.lowering import Lowering
 from happysim.search.state_sets.prover import Prover
 from happysim.spec.property import Property
 from happysim.spec.witness import expects_run
+
+# The first sets are the dearest, because they compute most local steps.
+_WORK_FOR_FIRST_SETS = SECOND // 5
+_WORK_PER_SET = SECOND // 300
 
 
 class Ladder:
@@ -26,6 +31,8 @@ class Ladder:
         self._real = real
         self._witness = witness
         self._earlier_work = 0
+        # The most sets that a pass of the current search has had.
+        self._most_sets = 0
         self._obstacles: dict[Property, str] = {}
         self.ended: list[Prover] = []
         self.current = self._search(real.properties[:-1], first)
@@ -50,6 +57,11 @@ class Ladder:
         """Whether more work may prove a property."""
         return self.current.is_active
 
+    @property
+    def is_costly(self) -> bool:
+        """Whether the current search has needed so much work for each set that few would fit."""
+        return self.current.work > _WORK_FOR_FIRST_SETS + _WORK_PER_SET * self._most_sets
+
     def obstacle(self, prop: Property) -> str:
         """Return why it cannot prove `prop`, or "" if it still may."""
         if prop in self._obstacles:
@@ -66,6 +78,7 @@ class Ladder:
         """Search for a short while. Call it only while it `is_active`."""
         search = self.current
         search.take_turn()
+        self._most_sets = max(self._most_sets, search.explored(None).worlds)
         lowering = search.lowering.corrected(search.graph)
         if search.is_active:
             if lowering != search.lowering:
@@ -86,5 +99,6 @@ class Ladder:
         self._earlier_work += search.work
         if search.proved or search.has_bounded_proof:
             self.ended.append(search)
+        self._most_sets = 0
         search.stop_widening()
         self.current = self._search(kept, lowering)

@@ -124,9 +124,12 @@ class Provers:
             yield
         self.real.check_hidden_state()
 
-    def advance_counters(self, work: float) -> Iterator[None]:
-        """Like `advance`, for the proof for all values."""
-        while self.work_on_counters < work and self.may_prove_counters:
+    def advance_counters(self, due: float, due_if_costly: float = math.inf) -> Iterator[None]:
+        """Like `advance`, for the proof for all values; see `Ladder.is_costly`."""
+        while self.work_on_counters < due and self.may_prove_counters:
+            ladder = self._counters
+            if ladder is not None and ladder.is_costly and ladder.work >= due_if_costly:
+                break
             if self._counters is None:
                 from happysim.search.state_sets.counters.lowering import Counters  # noqa: PLC0415
 

@@ -25,6 +25,9 @@ if TYPE_CHECKING:
 
 # The runs have this much work to themselves, in which they find most bugs.
 _WORK_BEFORE = SECOND // 4
+# Its share, and its share while its sets are so costly that it is unlikely to end.
+_SHARE = 8.0
+_SHARE_IF_COSTLY = 1 / 4
 
 
 class AnyClock(Search):
@@ -34,7 +37,7 @@ class AnyClock(Search):
     """
 
     name = "the proof for any clock"
-    share = 4.0
+    share = _SHARE
 
     def __init__(self, untimed: Search, runs: Sequence[Search]) -> None:
         super().__init__(untimed.search)
@@ -73,6 +76,7 @@ class AnyClock(Search):
             with self.search.setting_uses_up():
                 ladder.take_turn()
         self.work = max(self.work + 1, ladder.work)
+        self.share = _SHARE_IF_COSTLY if ladder.is_costly else _SHARE
         self.is_over = not ladder.is_active or self.work > self._work_max
         for prover in ladder.searches:
             self._take_proofs(prover)

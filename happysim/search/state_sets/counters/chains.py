@@ -43,14 +43,16 @@ class _Violation(NamedTuple):
 
 
 class _Log:
-    """Logs the reads of the world with this `index` among a property's arguments."""
+    """Logs the reads of the world with this `index` among the arguments, until the call fails."""
 
-    def __init__(self, index: int, reads: list[_Read]) -> None:
+    def __init__(self, index: int, reads: list[_Read], forks: Forks) -> None:
         self._index = index
         self._reads = reads
+        self._forks = forks
 
     def append(self, key: tuple[Any, ...]) -> None:
-        self._reads.append((self._index, *key))
+        if not self._forks.has_failed:
+            self._reads.append((self._index, *key))
 
 
 class ChainedProperty(MemoizedProperty):
@@ -113,15 +115,16 @@ class ChainedProperty(MemoizedProperty):
                 prefixes.append(_Violation(tuple(dict.fromkeys(reads)), tuple(forks.results)))
 
         forks.on_text = note_prefix
-        watched = [world.watched(_Log(index, reads)) for index, world in enumerate(worlds)]
+        watched = [world.watched(_Log(index, reads, forks)) for index, world in enumerate(worlds)]
         try:
             passes = self._observer.run(self._passes_on, watched)
+        except Unsupported:
+            if not forks.has_failed:
+                raise
         finally:
             all_reads += reads
-        if passes and (forks.has_text or forks.has_frozen):
-            raise Unsupported("the property turns a counter or a time into text")
         note_prefix()
-        return None if passes else prefixes[0]
+        return prefixes[0] if forks.has_failed or not passes else None
 
     def _passes_on(self, worlds: Sequence[World]) -> bool:
         prop = self.prop

@@ -11,6 +11,7 @@ import builtins
 import operator
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import cache, lru_cache
 from importlib.machinery import EXTENSION_SUFFIXES
 from numbers import Number
@@ -18,9 +19,9 @@ from types import CodeType, FrameType, ModuleType
 from typing import Any
 
 from happysim.content.snapshots.identity_use import identity_operands
-from happysim.model.counters.forks import running_forks
+from happysim.model.counters.forks import Caller, Unsupported, running_forks
 from happysim.sandbox.cpython import instructions, locals_of, set_special_method
-from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.ownership import Owner, owner_of_file, package_of
 
 # The parts of the standard library that use a number only through its methods.
 _PLAIN_MODULES = frozenset(
@@ -52,6 +53,10 @@ class CodeGuard:
             return True
         forks = running_forks()
         if forks is None:
+            return False
+        if forks.caller is Caller.PROPERTY and package_of(frame) == "_pytest":
+            with suppress(Unsupported):  # The forks raise it again when the call ends.
+                forks.note_text()  # It explains an assertion that has failed.
             return False
         is_generated = owner_of_file(code.co_filename) is Owner.GENERATED
         if not (is_generated and code.co_name.startswith("__")):

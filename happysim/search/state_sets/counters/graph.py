@@ -28,6 +28,7 @@ from happysim.worlds.world import World
 # The runs that look for seeds. Each delivers a message in so many of 100 steps, if there is one.
 _DELIVERIES = (97, 90, 30, 60)
 _STEPS_OF_RUN = 400
+_WORK_OF_RUNS = prices.SECOND // 10
 _ALARM = Alarm("it may need more than the order of each counter and one value")
 _ALARM_OF_RAISE = Alarm("a handler may raise for some value of a counter or a clock")
 
@@ -45,7 +46,6 @@ class CounterGraph(LoweredGraph):
 
     def __init__(self, search: CheckedSearch, starts: Sequence[World], needs_seeds: bool) -> None:
         super().__init__(search, starts)
-        self._call_price = int(self._call_price * prices.COUNTER_CALL_FACTOR)
         self._nodes = {
             slot: process
             for slot, process in enumerate(self.tables.processes)
@@ -105,11 +105,14 @@ class CounterGraph(LoweredGraph):
                 raise self._rejected("a script gets a counter or a time")
             return super()._effects(slot, state, message)
         forks_before = node.forks
+        work_before = self._work_of(node)
         try:
             effects = super()._effects(slot, state, message)
         except Unsupported as error:
             is_final = not isinstance(error, UnsupportedPast)
             raise self._rejected(str(error), is_final) from error
+        finally:
+            self.work += self._work_of(node) - work_before
         if message == NONE and node.forks > forks_before:
             self._forking.add((slot, state))
         for effect in effects:
@@ -118,6 +121,11 @@ class CounterGraph(LoweredGraph):
             if self.shared.keeps_history and self._records_counter(effect):
                 raise self._rejected("a counter or a time is in the clients' history")
         return effects
+
+    def _work_of(self, node: CountingNode) -> int:
+        """Return the work of `node` so far, beyond that of a call on real values for each step."""
+        of_runs = prices.COUNTER_RUN * self._call_price * node.runs
+        return of_runs + prices.COUNTER_COMPARISON * node.comparisons
 
     def _rejected(self, reason: str, is_final: bool = True) -> Declined:
         """Return the error for a step that has no meaning. It counts like one that raises.
@@ -163,7 +171,7 @@ class CounterGraph(LoweredGraph):
                 if in_flight and random.below(100) < deliveries:
                     message = in_flight.pop(random.below(len(in_flight)))
                 self._take_any_step(states, message, in_flight, random)
-                if self.obstacle or self.observations.has_clear_seed:
+                if self.obstacle or self.observations.has_clear_seed or self.work > _WORK_OF_RUNS:
                     return
 
     def _take_any_step(

@@ -77,6 +77,8 @@ class CountingNode(NodeProcess):
 
     Attributes:
         forks: How often its guards and handlers have forked.
+        runs: How often they have run.
+        comparisons: How often they have compared unknown values.
     """
 
     counting: Counting = field(kw_only=True)
@@ -87,11 +89,13 @@ class CountingNode(NodeProcess):
         self.site.assumed = set(self._real_notes)
         super().__post_init__()
         self.forks = 0
+        self.runs = 0
+        self.comparisons = 0
         self._times = _AnyTimes()
         self._seeds = [seed for seed in self.counting.seeds if seed.kind is self.kind]
         self._observer = CodeObserver(self.counting.guard.examine)
         self._host: Host | None = None
-        self._runs = 0
+        self._runs_before_step = 0
 
     @property
     def has_read_clock(self) -> bool:
@@ -139,6 +143,7 @@ class CountingNode(NodeProcess):
         with _only_unsupported():
             runs = all_forks(self.counting.domain, Caller.HANDLER, lambda _: listed())
         self.forks += len(runs) - 1
+        self.runs += len(runs) - 1
         events = list(dict.fromkeys(event for run in runs for event in run))
         for event in events:
             if type(event.what) is BoundAction and has_counter(event.what.arguments):
@@ -146,12 +151,11 @@ class CountingNode(NodeProcess):
         return events
 
     def run(self, state: NodeState, event: Event, chosen: Any = None) -> list[Outcome]:
-        self._runs = 0
+        self._runs_before_step = self.runs
         return super().run(state, event, chosen)
 
     def _run_once(self, state: NodeState, event: Event, name: str, picks: Picks) -> HandlerResult:
-        self._runs += 1
-        if self._runs > 2 * RUNS_MAX:  # A history variable may ask for all runs again.
+        if self.runs - self._runs_before_step > RUNS_MAX:
             raise Unsupported("a handler compares too many counters at once")
         result = self._forking(super()._run_once, state, event, name, picks)
         after = result.outcome.state
@@ -164,8 +168,11 @@ class CountingNode(NodeProcess):
 
     def _forking(self, function: Callable[..., _T], *arguments: Any) -> _T:
         forks = Forks(self.counting.domain, Caller.HANDLER, self._is_first_branch)
+        self.runs += 1
         with _only_unsupported(), forking(forks):
-            return self._observer.run(function, *arguments)
+            result = self._observer.run(function, *arguments)
+        self.comparisons += len(forks.results)
+        return result
 
     def prepare_host(self, host: Host) -> None:
         """See `NodeSetup`."""

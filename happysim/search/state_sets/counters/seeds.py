@@ -17,7 +17,7 @@ from happysim.search.state_sets.declined import Declined
 
 # An integer that takes so many values in one node is taken for a counter.
 _VALUES_OF_COUNTER = 5
-# A seed that takes so many grows in some way that does not make it a counter.
+# A seed that takes so many, and no copy of another one, grows in some other way than by adding.
 _VALUES_OF_SEED_MAX = 32
 # A field is taken to grow forever once one of its containers has gained so many items.
 _ITEMS_MAX = 16
@@ -78,7 +78,7 @@ class Observations:
         values = self._values[seed, slot]
         values.setdefault(number, is_received)
         if seed in self._seeds:
-            if len(values) > _VALUES_OF_SEED_MAX:
+            if len(values) > _VALUES_OF_SEED_MAX and not self._candidates:
                 raise Declined(f"{seed.text} changes other than by adding to it")
         elif len(values) >= _VALUES_OF_COUNTER:
             self._candidates[seed, slot] = None
