@@ -10,7 +10,8 @@ from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze
 from happysim.content.stable_set import listed_in_order
 from happysim.errors import NothingToChoose
-from happysim.model.counters.forks import reject, running_forks
+from happysim.model.counters.forks import reject
+from happysim.model.counters.frozen import is_blurred
 
 _T = TypeVar("_T")
 # An option that is omitted from the text of a choice. If a step gains new outcomes, its original
@@ -33,22 +34,14 @@ def distinct_options(options: Iterable[_T], where: str) -> tuple[list[_T], list[
         frozen = freeze(option, about)
         if frozen not in distinct:
             distinct[frozen] = option
-        elif running_forks() is not None:
-            _reject_blurred(frozen)
+        elif is_blurred(frozen):  # In a proof for all values, the two may still differ.
+            reject("chooses among counters or times")
     if not distinct:
         raise NothingToChoose(
             f"{where}: nothing to choose from; give at least one option, because only an "
             "@action can be disabled"
         )
     return list(distinct.values()), list(distinct)
-
-
-def _reject_blurred(option: Frozen) -> None:
-    """End a proof for all values if two equal options may stand for different counters."""
-    from happysim.model.counters.frozen import is_blurred  # noqa: PLC0415 - for a quick start
-
-    if is_blurred(option):
-        reject("chooses among counters or times")
 
 
 def may_lead_to(choosing: str, options: Sequence[Sequence[Frozen]], picks: Sequence[int]) -> bool:

@@ -70,7 +70,7 @@ def allow_text(patch):
 
 
 def merge_options(patch):
-    patch.setattr(picks, "_reject_blurred", lambda option: None)
+    patch.setattr(picks, "is_blurred", lambda option: False)
 
 
 def keep_terms_of_any_form(patch):

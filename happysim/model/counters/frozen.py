@@ -89,4 +89,4 @@ def changed_at(path: Path, frozen: Any, change: Callable[[Any], Frozen]) -> Froz
         changed_at(path[1:], part, change) if step == path[0] else part
         for step, part in parts_of(frozen)
     ]
-    return (*frozen[: -len(parts)], *parts) if parts else frozen  # type: ignore[no-any-return]
+    return (*frozen[: -len(parts)], *parts) if parts else frozen

@@ -36,7 +36,7 @@ class Exact(int, View):
     is_tracked: ClassVar[bool] = False
 
     @property  # type: ignore[misc]
-    def __class__(self) -> type:  # type: ignore[override]
+    def __class__(self) -> type:
         return int
 
     def __add__(self, other: Any) -> Any:
@@ -74,7 +74,7 @@ class _Integer(Opaque):
     __slots__ = ()
 
     @property  # type: ignore[misc]
-    def __class__(self) -> type:  # type: ignore[override]
+    def __class__(self) -> type:
         return int
 
 

@@ -32,7 +32,7 @@ class Time(Opaque):
         self._is_negated = is_negated
 
     @property  # type: ignore[misc]
-    def __class__(self) -> type:  # type: ignore[override]
+    def __class__(self) -> type:
         return self._kind
 
     def _is_below(self, other: Any, or_equal: bool) -> bool:
@@ -62,7 +62,7 @@ class Time(Opaque):
     __radd__ = __rsub__ = __mul__ = __rmul__ = __add__
 
     def __sub__(self, other: Any) -> Time:
-        difference = self + other
+        difference: Time = self + other
         if type(other) is not Time or self._is_negated or other._is_negated:
             return difference
         known = current_forks().memory
@@ -74,12 +74,12 @@ class Time(Opaque):
     def __floordiv__(self, other: Any) -> Time:
         if isinstance(other, Opaque) or other == 0:
             reject("may divide by zero")
-        return self + other
+        return self.__add__(other)
 
     __mod__ = __floordiv__
 
     def __truediv__(self, other: Any) -> Time:
-        return self // other + 0.0
+        return self.__floordiv__(other) + 0.0
 
     def __round__(self, digits: int | None = None) -> Time:
         return Time(int if digits is None else self._kind)

@@ -323,7 +323,7 @@ class Prover(CheckedSearch):
         self._close(new)
         return bool(new)
 
-    def check_hidden_state(self) -> None:
+    def reject_hidden_state(self) -> None:
         """Raise an error if a handler has changed hidden state, before another search is misled."""
         check_hidden_state(self.scenario, self.tables)
 

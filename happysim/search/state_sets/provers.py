@@ -122,7 +122,7 @@ class Provers:
         while self.work < work and self.is_active:
             self._take_turn()
             yield
-        self.real.check_hidden_state()
+        self.real.reject_hidden_state()
 
     def advance_counters(self, due: float, due_if_costly: float = math.inf) -> Iterator[None]:
         """Like `advance`, for the proof for all values; see `Ladder.is_costly`."""
@@ -136,7 +136,7 @@ class Provers:
                 self._counters = Ladder(self.real, Counters())
             self._climb(self._counters)
             yield
-        self.real.check_hidden_state()
+        self.real.reject_hidden_state()
 
     def advance_all(self) -> Iterator[None]:
         """Let `advance` and `advance_counters` take turns until neither can go on."""

@@ -137,4 +137,4 @@ def watch_type_errors() -> bool:
             forks.type_errors.append(error)
 
     set_special_method(TypeError, "__init__", record)
-    return TypeError.__init__ is record
+    return vars(TypeError)["__init__"] is record

@@ -124,7 +124,7 @@ class CountingNode(NodeProcess):
         thaw_attributes(values, self.kind.happysim_fields, tuple(lifted), may_share=False)
         return node
 
-    def _freeze(  # type: ignore[override]
+    def _freeze(
         self, node: Node, name: str, where: str, before: tuple[Frozen, ...] = ()
     ) -> tuple[Frozen, ...]:
         fields = list(freeze_fields(node, name, where))
