@@ -63,8 +63,8 @@ COSTLY = (
     "try.md",
     "tutorial-implementation.md",
 )
-# These commands find a bug that needs more than a fiftieth of the default budget of 20.
-LONGER = {"check backup.py": ["--budget", "60"]}
+# These commands need more than a fiftieth of the default budget of 20 for their bug or their proof.
+LONGER = {"check backup.py": ["--budget", "60"], "check votes.py": ["--budget", "150"]}
 # So do the last proof of the tutorial, and without the native kernel that of the README.
 LONGER_PYTEST = {
     "-v": ["--happysim-budget", "60"],

@@ -2,7 +2,7 @@
 
 Random runs on real integers reach some states. Each gives a property that says "no state is like
 this one": with these flags, and with its integers in this order. The product's own second witness
-is off, so that the search is judged alone.
+withholds nothing, so that the search is judged alone, and it must have no objection either.
 """
 
 import operator
@@ -14,8 +14,10 @@ from unittest.mock import patch
 
 from happysim import always, step_always
 from happysim.invariants import monotonic, single_leader_per_term
+from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs.work import SECOND
 from happysim.search.state_sets import prover
+from happysim.search.state_sets.confirmation import disagreement
 from happysim.search.state_sets.counters.lowering import Counters, with_drawn_clocks
 from happysim.search.state_sets.ladder import Ladder
 from happysim.spec.property import Sort
@@ -33,11 +35,22 @@ class Unsound(AssertionError):
     """A property was proved that a real run violates."""
 
 
-def ladder_of(properties, work_max=WORK_MAX):
-    """Return the ladder for all values after its last turn. No run confirms its proofs."""
+def ladder_of(properties, work_max=WORK_MAX, disagreements=None):
+    """Return the ladder for all values after its last turn. No run withholds its proofs.
+
+    The product's runs only add their objections to `disagreements`, if that is given.
+    """
+
+    def note(*arguments):
+        if disagreements is not None and (objection := disagreement(*arguments)):
+            disagreements.append(objection)
+
     scenario = properties[0].scenario
-    with patch.object(prover, "disagreement", return_value=None):
-        ladder = Ladder(prover.Prover(scenario, properties, Bounds()), Counters())
+    witness = None
+    if scenario.tables.declared.timing is not None:
+        witness = CheckedSearch(with_drawn_clocks(scenario), [], Bounds())
+    with patch.object(prover, "disagreement", note):
+        ladder = Ladder(prover.Prover(scenario, properties, Bounds()), Counters(), witness)
         while ladder.is_active and ladder.work < work_max:
             ladder.take_turn()
     return ladder
@@ -137,10 +150,13 @@ def compare(cluster, sort, seed, work_max=WORK_MAX):
         else:
             prop = monotonic(cluster, pick("xy"), across_crashes=pick([True, False]))
         violated, others = ([prop], []) if is_violated(prop, seed) else ([], [prop])
-    ladder = ladder_of([*violated, *others], work_max)
+    disagreements = []
+    ladder = ladder_of([*violated, *others], work_max, disagreements)
     proved = proved_by(ladder)
     if not proved.isdisjoint(violated):
         raise Unsound(f"{sort}: a property is proved, but a run violates it")
+    if disagreements:
+        raise Unsound(f"{sort}: {disagreements[0]}")
     alarms = [prop for prop in violated if ladder.obstacle(prop)]
     return Counter(
         {
