@@ -111,7 +111,7 @@ def add_budget(add: Callable[..., object]) -> None:
         type=_budget,
         metavar="S",
         help="give each search without a strategy or limits of its own S units of work, after "
-        "which it passes as sampled; a unit takes one to two CPU seconds, and none lifts the "
+        "which it passes as sampled; a unit takes one to three CPU seconds, and none lifts the "
         "budget "
         f"(default: {SECONDS:g}, or a fifth of that without the Rust kernel)",
     )

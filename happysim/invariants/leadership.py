@@ -61,21 +61,8 @@ def single_leader_per_term(
 
     def single_leader_per_term(world: World) -> bool | str:
         """At most one leader is elected in a term."""
-        elected: list[tuple[Any, str]] = []
-        for node in read.nodes(world):
-            terms = led.of(world, node)
-            for each, first in elected:
-                for own in terms:
-                    if same(each, own):
-                        return f"{first} and {node.name} were both elected in term {shown(each)}"
-                    if _kind_of(each) != _kind_of(own):
-                        raise ScenarioError(
-                            f"single_leader_per_term: term= gave {shown(each)} for {first} and "
-                            f"{shown(own)} for {node.name}, which can never be equal; give the "
-                            "terms of all nodes in one form"
-                        )
-            elected += [(each, node.name) for each in terms]
-        return True
+        terms = {node.name: led.of(world, node) for node in read.nodes(world)}
+        return _are_distinct_integers(terms) or _shared_term(terms) or True
 
     def has_leader(world: World) -> bool:
         return any(led.of(world, node) for node in read.nodes(world))
@@ -87,6 +74,30 @@ def single_leader_per_term(
     CONTEST.put(single_leader_per_term, contest)
     witness = Witness(has_leader, "no leader was ever elected", name="elections")
     return make_property(single_leader_per_term, scenario, arguments, witness, led, read=read)
+
+
+def _are_distinct_integers(led: Mapping[str, tuple[Any, ...]]) -> bool:
+    """Return whether the terms need no comparison in pairs, which is slow after many elections."""
+    terms = [term for own in led.values() for term in own]
+    return all(type(term) is int for term in terms) and len(set(terms)) == len(terms)
+
+
+def _shared_term(led: Mapping[str, tuple[Any, ...]]) -> str:
+    """Return the violation in the terms that each node has `led`, or "" if there is none."""
+    elected: list[tuple[Any, str]] = []
+    for name, terms in led.items():
+        for term, first in elected:
+            for own in terms:
+                if same(term, own):
+                    return f"{first} and {name} were both elected in term {shown(term)}"
+                if _kind_of(term) != _kind_of(own):
+                    raise ScenarioError(
+                        f"single_leader_per_term: term= gave {shown(term)} for {first} and "
+                        f"{shown(own)} for {name}, which can never be equal; give the "
+                        "terms of all nodes in one form"
+                    )
+        elected += [(term, name) for term in terms]
+    return ""
 
 
 def _kind_of(term: Any) -> object:
