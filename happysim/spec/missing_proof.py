@@ -40,12 +40,10 @@ class UnprovedRetries(NamedTuple):
         return Note(NoteKind.INFO, text, detail=self)
 
 
-def no_proof_for_all_values(obstacle: str) -> Note:
-    """Return the note that counters have no proof, because of `obstacle` if there is one."""
+def no_proof_for_all_values(obstacle: str, of: str = "counters") -> Note:
+    """Return the note that there is no such proof, because of `obstacle` if there is one."""
     reason = obstacle or "its search has not finished"
-    return Note(
-        NoteKind.INFO, f"there is no proof for all values of its counters, because {reason}"
-    )
+    return Note(NoteKind.INFO, f"there is no proof for all values of its {of}, because {reason}")
 
 
 class Remedy(enum.StrEnum):

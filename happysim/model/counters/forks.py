@@ -12,9 +12,12 @@ from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from math import inf
+from traceback import walk_stack, walk_tb
+from types import FrameType
 from typing import Any, NoReturn, TypeVar
 
 from happysim.content.search_variables import search_variable
+from happysim.sandbox.ownership import Owner, owner_of_file
 
 _T = TypeVar("_T")
 # A call that forks more often is taken to be in a loop over a counter.
@@ -22,6 +25,8 @@ _FORKS_MAX = 48
 # The most runs of one call.
 RUNS_MAX = 2000
 
+_OF_PYTHON = (Owner.PYTHON, Owner.GENERATED)
+_OF_USER = (Owner.USER, Owner.LIBRARY, Owner.PROTOCOL)
 _CURRENT = search_variable("forks")
 
 
@@ -163,10 +168,24 @@ class Forks:
         if self.has_failed:
             return
         # Code in C rejects an unknown value by a `TypeError`, where it accepts a real one.
-        if any(error.__traceback__ is not None for error in self.type_errors):
+        if any(map(_has_reached_user, self.type_errors)):
             self.note_rejection("may raise a TypeError")
         if self._rejection:
             raise Unsupported(self._rejection)
+
+
+def _has_reached_user(error: TypeError) -> bool:
+    """Return whether `error` was raised for other code than happysim's own."""
+    passed = [frame for frame, _ in walk_tb(error.__traceback__)]
+    if not passed:
+        return False
+    callers = (_owner(frame) for frame, _ in walk_stack(passed[0]))
+    catcher = next((owner for owner in callers if owner not in _OF_PYTHON), None)
+    return catcher is not Owner.ENGINE or any(_owner(frame) in _OF_USER for frame in passed)
+
+
+def _owner(frame: FrameType) -> Owner:
+    return owner_of_file(frame.f_code.co_filename)
 
 
 def _nothing() -> None:

@@ -13,12 +13,20 @@ from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.type_calls import View
 
 # The functions of happysim that may hash one, by module. The first two only test that a value is
-# immutable. The third keeps it in a set beside a node's unique name, and `thaw` rebuilds that.
+# immutable. Those of calls keep it in a set beside a unique name, and `thaw` rebuilds that.
 _MAY_HASH = {
     "happysim.model.host_arguments": ("check_immutable",),
     "happysim.model.message": ("freeze_message",),
-    "happysim.model.waiting.calling": ("_settle",),
+    "happysim.model.waiting.calling": ("_send", "_settle"),
     "happysim.content.freeze": ("<lambda>",),
+}
+_SYMBOLS = {
+    "__floordiv__": "//",
+    "__index__": "[...]` or `range",
+    "__int__": "int",
+    "__mod__": "%",
+    "__rpow__": "**",
+    "__truediv__": "/",
 }
 _MEMBERS_OF_NUMBERS = frozenset([*dir(int), *dir(float)])
 
@@ -106,14 +114,18 @@ def _is_generated_hash(code: CodeType) -> bool:
 
 
 def _rejecting(action: str) -> Callable[..., NoReturn]:
-    return lambda *_: reject(action)
+    return lambda *_: reject(f"{action} in {sys._getframe(1).f_code.co_qualname}")
 
 
 def _reject_other_methods() -> None:
     """Give `Opaque` each remaining special method of a number. Python skips `__getattr__` there."""
     for name in _MEMBERS_OF_NUMBERS.difference(dir(object), vars(Opaque)):
         if name.startswith("__"):
-            setattr(Opaque, name, _rejecting(f"applies `{name}` to a counter or a time"))
+            setattr(
+                Opaque,
+                name,
+                _rejecting(f"applies `{_SYMBOLS.get(name, name)}` to a counter or a time"),
+            )
     for name in "__reduce__", "__reduce_ex__", "__sizeof__", "__dir__":
         setattr(Opaque, name, _rejecting("inspects a counter or a time"))
 

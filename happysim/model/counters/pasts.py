@@ -30,7 +30,7 @@ def matters_for_equality(value: Any, invariant: Hashable) -> bool:
     (place, counter), *others = counters
     side, factor, rest = form_of(counter)
     if others or side is Side.ANY or rest < 0:
-        reject("needs one tracked counter in each value")
+        reject("gets a value that is not one plain counter")
     _require_one_form(invariant, (place, factor))
     return side is Side.AT
 
@@ -54,7 +54,7 @@ def by_side(value: Any, invariant: Hashable) -> Any:
     if type(value) is Number:
         side, factor, rest = form_of(value)
         if side is Side.ANY or (factor, rest) != (1, 0):
-            reject("needs a tracked counter as it is")
+            reject("gets a value that is computed from a counter")
         _require_one_form(invariant, Number)
         return forks.domain.exact + _RANKS[side]
     if isinstance(value, int | float):

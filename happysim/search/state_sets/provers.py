@@ -214,7 +214,7 @@ class Provers:
     def notes_on(self, prop: Property, verdicts: Mapping[Property, Verdict]) -> tuple[Note, ...]:
         """See `Prover`."""
         notes = self._notes_on_bound(prop, verdicts)
-        if self._counters is None or self.real.has_raised or expects_run(prop):
+        if self._counters is None or self.real.has_raised or expects_run(prop) or prop.divergence:
             return notes
         return (*notes, no_proof_for_all_values(self._counters.obstacle(prop)))
 

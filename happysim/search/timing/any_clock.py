@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from happysim.model.note import Note
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs.work import PART_FOR_COUNTERS, SECOND
 from happysim.search.stages.coverage import handlers_run
@@ -16,6 +17,7 @@ from happysim.search.state_sets.covered import covered_faults
 from happysim.search.timing.searches import READS_CLOCK, Search
 from happysim.spec import gate
 from happysim.spec.budget import SECONDS
+from happysim.spec.missing_proof import no_proof_for_all_values
 from happysim.spec.property import Property, Sort
 from happysim.spec.witness import expects_run
 
@@ -80,6 +82,12 @@ class AnyClock(Search):
         self.is_over = not ladder.is_active or self.work > self._work_max
         for prover in ladder.searches:
             self._take_proofs(prover)
+
+    def notes_on(self, prop: Property) -> tuple[Note, ...]:
+        """Return the note that says why it has not proved `prop`, if it has tried."""
+        if self._ladder is None or not self._suited([prop]):
+            return ()
+        return (no_proof_for_all_values(self._ladder.obstacle(prop), "clocks"),)
 
     def _new_ladder(self, properties: list[Property]) -> Ladder:
         # For a quick start.

@@ -125,8 +125,9 @@ class TimedCheck(TurnLoop):
         self.samplers = (
             timed_runs(search, own.get("seed", 1)) if is_default or can.is_sampling else []
         )
+        self._any_clock = AnyClock(self.untimed, self.samplers)
         if is_default or isinstance(chosen, StateSets):
-            self.proofs.append(AnyClock(self.untimed, self.samplers))
+            self.proofs.append(self._any_clock)
         self._side = SideRuns(search, chosen)
         self.cleanup.callback(self._side.jobs.close)
         self._stopped_proofs = self._proofs_with_stopped_clocks(own.get("seed", 1))
@@ -451,7 +452,7 @@ class TimedCheck(TurnLoop):
             more += f"; no violation in any run of up to {count_of(depth, 'step')}"
         if not self.samplers and stopped == "done":
             more += "; the default strategy makes timed runs"
-        notes = tuple(self.untimed.notes.get(prop, ()))
+        notes = (*self.untimed.notes.get(prop, ()), *self._any_clock.notes_on(prop))
         if why:
             more = f"; {'only sampled' if runs else 'not proved'}, because {why}{more}"
         reason = after_runs(said, stopped, more, runs)

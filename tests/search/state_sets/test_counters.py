@@ -19,6 +19,7 @@ from happysim import (
     on,
     quiescent,
     reachable,
+    remote,
     state_sets,
     together,
 )
@@ -138,6 +139,12 @@ class Waiting(Growing):
             host.set_timer("due", seconds=self.deadline - now)
 
 
+class HalvingOnTime(Waiting):
+    def more(self, host):
+        super().more(host)
+        self.seen = self.count // 2
+
+
 class Hasty(Waiting):
     def more(self, host):
         host.set_timer("due", seconds=self.deadline + 1e9 - host.now_seconds)
@@ -155,6 +162,19 @@ def lags_by_assertion(world):
     assert (world["n"].seen <= world["n"].count) == True  # noqa: E712 - pytest explains this one
 
 
+class Resending(Growing):
+    @action
+    async def store(self, host):
+        await host.call("n", Resending.keep(self.count), resend=1)
+
+    @remote
+    def keep(self, host, count):
+        self.seen = count
+
+    def more(self, host):
+        pass
+
+
 def reader():
     yield call("n", Read())
 
@@ -163,6 +183,7 @@ def reader():
     "prop",
     [
         lags_by_assertion,
+        lags.over(growing, kind=Resending),
         lags.over(growing, kind=Typed),
         lags.over(growing, kind=Waiting, timing=Timing()),
         lags.over(growing, faults=Faults(crashes=2, unsynced_loss=True)),
@@ -178,7 +199,7 @@ def test_a_correct_design_is_proved(prop):
 @pytest.mark.parametrize(
     ("prop", "reason"),
     [
-        (lags.over(growing, kind=Halving), "applies `__floordiv__`"),
+        (lags.over(growing, kind=Halving), "applies `//` to a counter or a time in Halving.more"),
         (lags.over(growing, kind=Raising), "a handler may raise"),
         (lags.over(growing, kind=Hasty, timing=Timing()), "a handler"),
         (lags.over(growing, kind=Logging), "`log` keeps getting longer"),
@@ -202,6 +223,13 @@ def test_an_alarm_leaves_a_sample_that_passes():
     report = explore(prop.scenario, prop, max_worlds=20_000)
     assert report[prop].unknown
     assert not report[prop].doubts
+
+
+@one_kernel
+def test_a_timed_sample_says_why_it_has_no_proof_for_any_clock():
+    prop = lags.over(growing, kind=HalvingOnTime, timing=Timing())
+    verdict = check(prop, max_worlds=100_000)
+    assert any("applies `//`" in note for note in verdict.notes)
 
 
 class Stopping(Growing):

@@ -20,7 +20,7 @@ from typing import Any
 
 from happysim.content.snapshots.identity_use import identity_operands
 from happysim.model.counters.forks import Caller, Unsupported, running_forks
-from happysim.sandbox.cpython import instructions, locals_of, set_special_method
+from happysim.sandbox.cpython import instructions, set_special_method
 from happysim.sandbox.ownership import Owner, owner_of_file, package_of
 
 # The parts of the standard library that use a number only through its methods.
@@ -58,13 +58,19 @@ class CodeGuard:
             with suppress(Unsupported):  # The forks raise it again when the call ends.
                 forks.note_text()  # It explains an assertion that has failed.
             return False
-        is_generated = owner_of_file(code.co_filename) is Owner.GENERATED
-        if not (is_generated and code.co_name.startswith("__")):
+        if not _is_generated_method(frame):
             for use in _unsupported_uses(frame):
                 forks.note_rejection(f"uses {use} in {code.co_qualname}")
                 return False
         self._accepted[_address(code)] = code
         return True
+
+
+def _is_generated_method(frame: FrameType) -> bool:
+    """Return whether `frame` runs a method that Python has written for a record."""
+    if owner_of_file(frame.f_code.co_filename) is not Owner.GENERATED:
+        return False
+    return frame.f_code.co_name.startswith("__") or package_of(frame).startswith("namedtuple_")
 
 
 def _unsupported_uses(frame: FrameType) -> Iterator[str]:
@@ -96,7 +102,7 @@ def _named_values(frame: FrameType) -> Iterator[tuple[str, Any]]:
     """Yield the globals that the code in `frame` loads, its arguments and its closure."""
     for name in _names_after("LOAD_GLOBAL", frame.f_code):
         yield name, _global(name, frame)
-    yield from locals_of(frame).items()
+    yield from [*frame.f_locals.items()]  # `locals_of` would unbind them under a trace function.
 
 
 @lru_cache(maxsize=1024)
