@@ -71,6 +71,13 @@ def within_timing(
         yield replace(plan, fault=random.choice(options), every=every, times_max=times)
 
 
+def split_among(plan: Randomly, names: Sequence[str]) -> Iterator[Randomly]:
+    """Yield a plan for each node in `names`. Together they crash as often as `plan` does."""
+    assert isinstance(plan.fault, Crash)
+    for name in names:
+        yield replace(plan, fault=replace(plan.fault, node=name), every=plan.every * len(names))
+
+
 def _cuts(fault: Fault, declared: Declared) -> Iterator[Fault]:
     faults = declared.faults
     if declared.cuts_one_way:

@@ -18,6 +18,7 @@ from happysim.model.clock import is_clock_start
 from happysim.model.latency import uniform_latency
 from happysim.model.link import Link
 from happysim.sandbox.watchdog import interruptible
+from happysim.sim.declared_faults import split_among
 from happysim.sim.error_counterexample import broken_by, noted_errors
 from happysim.sim.liveness import draw_core, heal_core, unmet_after
 from happysim.sim.long_timers import DefaultUntil, outlast_timers
@@ -64,6 +65,21 @@ class Knobs:
     allowed: Plans = ()
     # Whether the fault-free period runs to its end. Otherwise it serves only `eventually` goals.
     has_whole_calm: bool = False
+    # Those of `faults` that may crash only the nodes that the world declares `crashable`.
+    declared_crashes: tuple[Randomly, ...] = ()
+
+    def faults_in(self, world: World) -> Plans:
+        """Return the plans for a run from `world`."""
+        crashable = world.tables.declared.faults.crashable
+        if not 0 < len(crashable) < len(world.tables.nodes):
+            return self.faults
+        plans: list[At | Randomly] = []
+        for plan in self.faults:
+            if isinstance(plan, Randomly) and any(plan is each for each in self.declared_crashes):
+                plans += split_among(plan, crashable)
+            else:
+                plans.append(plan)
+        return tuple(plans)
 
 
 def start_of(scenario: Scenario, number: int) -> tuple[str, World]:
@@ -127,7 +143,7 @@ def _simulation(
         world,
         seed=knobs.seed,
         properties=properties,
-        faults=knobs.faults,
+        faults=knobs.faults_in(world),
         link=knobs.link,
         disks=knobs.disks,
         trace=trace,
@@ -142,7 +158,7 @@ def course_of(
     `declared` are the faults that the user gave. The others were drawn by a swarm, so shrinking
     need not keep them right after a node's step (`at_work`).
     """
-    drawn = *knobs.faults[len(declared) :], *knobs.allowed
+    drawn = *knobs.faults_in(world)[len(declared) :], *knobs.allowed
     course = partial(
         Course,
         plans=(*declared, *(replace(e, at_work=False) for e in drawn if isinstance(e, Randomly))),

@@ -79,7 +79,7 @@ class Swarm(Simulated):
     duplicate_max: float = field(default=0.2, kw_only=True, repr=False)
     # Whether disks may lose unsynced writes, if the world declares that.
     forgets: bool = field(default=True, kw_only=True, repr=False)
-    # Whether the user has left out `menu`, so that a world's timing restricts it.
+    # Whether the user has left out `menu`, so that a world's declarations restrict it.
     has_usual_menu: bool = field(default=False, kw_only=True, repr=False, compare=False)
     # What that world declares, and the names of its nodes.
     timed: tuple[Declared, tuple[str, ...]] | None = field(default=None, kw_only=True, repr=False)
@@ -159,6 +159,8 @@ class Swarm(Simulated):
         if loses:
             words.append("disks lose unsynced writes")
         words += [f"{name}={describe(freeze(value))}" for name, value in arguments]
+        # Under a timing, `within_timing` has chosen their nodes already.
+        crashes = (plan for plan in faults if isinstance(plan.fault, Crash) and not plan.fault.node)
         return Knobs(
             seed=seed,
             until=self.until,
@@ -171,11 +173,12 @@ class Swarm(Simulated):
             description=", ".join(words),
             held_back_max=_HELD_BACK_MAX * pace,
             checks_liveness=not (is_lossy and self.timed and not self.timed[0].faults.drops),
+            declared_crashes=tuple(crashes) if self.has_usual_menu else (),
         )
 
     def _faults(
         self, random: Random, pace: float, profile: str
-    ) -> tuple[list[At | Randomly], list[str]]:
+    ) -> tuple[list[Randomly], list[str]]:
         """Draw the faults and their rates. Return the plans and their descriptions.
 
         Times are in units of `pace` seconds. `profile` is the run's mix of faults, such as
@@ -183,7 +186,7 @@ class Swarm(Simulated):
         """
         tempo = _scale(random, pace, 10 * pace)
         only = random.below(len(self.menu)) if self.menu else 0
-        found: list[At | Randomly] = []
+        found: list[Randomly] = []
         least = ROUNDS * pace if isinstance(self.until, DefaultUntil) else 0.0
         words, span = [], max(self.until, least)
         for at, (name, fault) in enumerate(self.menu):
@@ -365,6 +368,7 @@ def swarm(  # noqa: PLR0913 - each is a keyword that a user sets alone
         menu: The faults to draw from, as `(name, fault)` pairs. The default is `Crash(down_max=1)`,
             `Pause()`, `Clog()`, `Echo()`, `Partition()` and `Partition(one_way=True)`. On
             `tcp()` it has no `Echo()`, and has `Reset()` if the world's `Faults` have `resets`.
+            It crashes only the nodes that those `Faults` name as `crashable`.
         arguments: The values to draw from, by the name of a parameter of the scenario.
         loss_max: The highest message loss rate that is drawn.
         core: The nodes that are healed for the fault-free period: `"quorum"`, a majority of the

@@ -465,3 +465,48 @@ def test_a_rare_bug_is_found_from_a_world_in_mid_run(name: str, seed: int) -> No
     small = shrink(verdict)
     print(f"{name}: {verdict.notes[0][:30]}, shrunk to {len(small.schedule or ())}")  # noqa: T201
     assert len(small.schedule or ()) < 40
+
+
+# -- the nodes that may crash ---------------------------------------------------------------------
+
+
+class Restarter(Node):
+    starts: int = durable(0)
+
+    def on_start(self, host: Host) -> None:
+        self.starts += 1
+        host.set_timer("tick")
+
+    @on.timer("tick")
+    def tick(self, host: Host) -> None:
+        host.set_timer("tick")
+
+
+def restarters(size: int = 3) -> World:
+    names = [f"n{number}" for number in range(1, size)]
+    return World.of(*map(Restarter, ["spared", *names]), faults=Faults(crashes=1, crashable=names))
+
+
+@always(restarters)
+def spared_starts_once(world: World) -> bool:
+    return world["spared"].starts <= 1
+
+
+@always(restarters)
+def only_one_restarts(world: World) -> bool:
+    return sum(node.starts > 1 for node in world.nodes()) <= 1
+
+
+@pytest.mark.parametrize("arguments", [None, {"size": (2, 3)}])
+def test_the_usual_menu_crashes_only_crashable_nodes(arguments: Any) -> None:
+    policy = swarm(runs=40, arguments=arguments, workers=1)
+    assert check(spared_starts_once, by=policy).unknown
+
+
+def test_one_run_may_crash_each_crashable_node() -> None:
+    assert check(only_one_restarts, by=swarm(runs=200, workers=1)).broken
+
+
+def test_a_written_menu_may_crash_any_node() -> None:
+    policy = swarm(runs=200, menu=[("crashes", Crash())], workers=1)
+    assert check(spared_starts_once, by=policy).broken
