@@ -9,8 +9,8 @@ from __future__ import annotations
 import gc
 import sys
 from builtins import id
-from collections import Counter, deque
-from collections.abc import Callable, Iterable, Iterator
+from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache, partial, partialmethod
 from itertools import compress, count, islice
 from operator import is_, is_not
@@ -19,7 +19,7 @@ from typing import Any
 from weakref import WeakSet
 
 from happysim.sandbox.annotations import is_annotation_code
-from happysim.sandbox.cpython import ATOMS, dict_of, is_in_c, names_in, slot_values
+from happysim.sandbox.cpython import ATOMS, dict_of, is_in_c, names_in, slot_values, slots_of
 from happysim.sandbox.intercept import (
     DEFINITIONS,
     EARLY_CALLS,
@@ -34,6 +34,7 @@ from happysim.sandbox.patching import ABSENT, CALLS, CLOCKS, ORIGINALS, PATCHES,
 # Limits that keep the walk short if code names a large data structure.
 _OBJECTS_MAX, _ITEMS_MAX = 20_000, 200
 _WRAPPERS = (tuple, partial, MethodType, staticmethod, classmethod, property, type(lru_cache(len)))
+_DICTS = (dict, OrderedDict, defaultdict)
 # Exempt modules that bind a clock for their users, also as a default argument.
 _BIND_CLOCKS = ("sched", "timeit")
 # The shim of each method that is written in Python, by the `id` of the original function.
@@ -223,13 +224,31 @@ def _rebind_in(value: Any) -> Iterable[Any]:
         for name in [name for name, each in held.items() if _may_bind(each)]:
             _bind(value, name, vars(value).get, partial(type.__setattr__, value))
         return [*value.__bases__, *held.values()]
-    if kind in (dict, list):
+    if kind in _DICTS or kind in (list, deque):
         return _rebind_items(value)
     if kind in _WRAPPERS:
         return gc.get_referents(value)
     if issubclass(kind, ModuleType) or (is_exempt(kind.__module__) and kind is not SimpleNamespace):
         return ()
-    return [kind, dict_of(value), *slot_values(value).values()]
+    parts = _parts_of(value) if _is_immutable_holder(kind) else ()
+    return [kind, dict_of(value), *_rebind_slots(value), *parts]
+
+
+def _rebind_slots(value: Any) -> Iterable[Any]:
+    held = slot_values(value)
+    for name, each in held.items():
+        if _may_bind(each):
+            _bind(value, name, partial(_slot, value), partial(_set_slot, value))
+    return held.values()
+
+
+def _slot(value: Any, name: str) -> Any:
+    return slot_values(value).get(name, ABSENT)
+
+
+def _set_slot(value: Any, name: str, content: Any) -> None:
+    kind: type = type(value)
+    slots_of(kind)[name].__set__(value, content)  # A frozen dataclass rejects `setattr`.
 
 
 def _rebind_in_function(function: FunctionType) -> Iterator[Any]:
@@ -262,15 +281,15 @@ def _content(cell: Any, name: str) -> Any:
 
 
 def _rebind_items(container: Any) -> list[Any]:
-    if type(container) is dict:
+    if type(container) in _DICTS:
         return _rebind_keys(container, [*islice(container, _ITEMS_MAX)])
-    held: list[Any] = container[:_ITEMS_MAX]
+    held = [*islice(container, _ITEMS_MAX)]
     for at in [at for at, each in enumerate(held) if _may_bind(each)]:
         _bind(container, at, partial(_item, container), container.__setitem__)
     return held
 
 
-def _item(items: list[Any], at: int) -> Any:
+def _item(items: Sequence[Any], at: int) -> Any:
     return items[at] if at < len(items) else ABSENT
 
 
@@ -295,9 +314,22 @@ def intercept_defaults(function: FunctionType) -> None:
 
 def _may_bind(value: Any) -> bool:
     """Return whether `value` is a patched function or its replacement, or a tuple with one."""
-    if type(value) is tuple:
-        return len(value) <= _ITEMS_MAX and any(map(_may_bind, value))
+    if _is_immutable_holder(type(value)):
+        return any(map(_may_bind, _parts_of(value)))
     return callable(value) and intercepted(value) is not original(value)
+
+
+def _is_immutable_holder(kind: type) -> bool:
+    """Return whether `kind` is `tuple`, `frozenset` or a named tuple. A patch replaces those."""
+    if kind is tuple or kind is frozenset:
+        return True
+    return issubclass(kind, tuple) and kind.__base__ is tuple and "_fields" in vars(kind)
+
+
+def _parts_of(holder: Any) -> list[Any]:
+    """Return the elements of such a `holder` without calling its methods, unless it is large."""
+    base: Any = frozenset if type(holder) is frozenset else tuple
+    return [*base.__iter__(holder)] if base.__len__(holder) <= _ITEMS_MAX else []
 
 
 def _bind(
@@ -312,14 +344,18 @@ def _bind(
 
 
 def _converted(convert: Callable[[Any], Any], value: Any) -> Any:
-    if type(value) is not tuple:
+    kind = type(value)
+    if not _is_immutable_holder(kind):
         return convert(value)
-    made = tuple(_converted(convert, each) for each in value)
-    return value if all(map(is_, made, value)) else made
+    parts = _parts_of(value)
+    made = [_converted(convert, part) for part in parts]
+    if all(map(is_, made, parts)):
+        return value
+    return frozenset(made) if kind is frozenset else tuple.__new__(kind, made)
 
 
 def _level_of(ours: Any) -> int:
-    held = ours if type(ours) is tuple else [ours]
+    held = _parts_of(ours) if _is_immutable_holder(type(ours)) else [ours]
     calls = (dict_of(each).get("_reach") for each in held)
     return CLOCKS if any(each and each.name in EARLY_CALLS for each in calls) else CALLS
 

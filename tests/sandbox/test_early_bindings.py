@@ -3,10 +3,14 @@
 import subprocess
 import sys
 import time
+from collections import OrderedDict, defaultdict, deque
+from dataclasses import dataclass
 from types import ModuleType
+from typing import Any, NamedTuple
 
 import pytest
 
+from happysim import DeterminismError, Node, World, action, always, check
 from happysim.sandbox import early_bindings
 from happysim.sandbox.intercept import patched
 
@@ -63,3 +67,42 @@ def test_a_module_that_replaces_another_between_checks_is_patched(monkeypatch) -
     with patched():
         assert replacement.clock is early_bindings.intercepted(real) is not real
     assert replacement.clock is real
+
+
+@dataclass(frozen=True, slots=True)
+class InSlot:
+    clock: Any
+
+
+class InNamedTuple(NamedTuple):
+    clock: Any
+
+
+# By name: a function that stores a clock, and one that gets it back.
+HOLDERS = {
+    "slot": (InSlot, lambda held: held.clock),
+    "named tuple": (InNamedTuple, lambda held: held.clock),
+    "frozenset": (lambda clock: frozenset({clock}), lambda held: next(iter(held))),
+    "deque": (lambda clock: deque([clock]), lambda held: held[0]),
+    "ordered dict": (lambda clock: OrderedDict(now=clock), lambda held: held["now"]),
+    "default dict": (lambda clock: defaultdict(list, now=clock), lambda held: held["now"]),
+    "slot in a deque": (lambda clock: deque([InSlot(clock)]), lambda held: held[0].clock),
+}
+
+
+@pytest.mark.parametrize("holder", HOLDERS)
+def test_a_stored_clock_is_rejected_and_put_back(holder) -> None:
+    store, get = HOLDERS[holder]
+    real = early_bindings.original(time.time)
+    held = store(real)
+
+    class Watch(Node):
+        is_late: bool = False
+
+        @action
+        def look(self, host):
+            self.is_late = get(held)() < 0
+
+    with pytest.raises(DeterminismError, match=r"time\.time"):
+        check(always(lambda: World.of(Watch("w")))(lambda world: not world["w"].is_late))
+    assert get(held) is real
