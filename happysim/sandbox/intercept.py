@@ -19,7 +19,7 @@ import sys
 import threading
 from builtins import id
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import cache, lru_cache, partial, reduce, update_wrapper, wraps
 from types import FrameType, ModuleType
 from typing import Any, NamedTuple, Protocol, TypeVar
@@ -98,6 +98,10 @@ class Sandbox:
 
     def abort(self, error: HappysimError) -> None:
         """Record `error`, which is about to be raised, in case the code catches it."""
+
+    def starting_nodes(self, tables: Any) -> AbstractContextManager[object]:
+        """Return the context in which `World.of` runs the first `on_start` of its nodes."""
+        return nullcontext()
 
     def note_set_order(self) -> None:
         """Record that the code iterates over a set whose order happysim has chosen."""

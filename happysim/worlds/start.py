@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from happysim.errors import NoClock
 from happysim.model.choice import Choice, Kind
 from happysim.model.timing import Timing
+from happysim.sandbox.intercept import Sandbox, here
 from happysim.step.local_step import NEW, NodeState
 from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import Cell, Move
@@ -27,7 +28,8 @@ def initial_world(
     if tables.has_programs and not tables.declared.programs:
         # A simulation needs the same programs in another form; see `program_forms.py`.
         tables.in_form = cache(lambda form: started_world(world_class, make_tables(form)))
-    return started_world(world_class, tables)
+    with (here.sandbox or Sandbox()).starting_nodes(tables):
+        return started_world(world_class, tables)
 
 
 def started_world(world_class: type[World], tables: Tables) -> World:

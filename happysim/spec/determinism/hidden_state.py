@@ -25,6 +25,7 @@ from happysim.sandbox.older_threads import (
 )
 from happysim.sandbox.open_files import guard_in_memory_databases, reject_unguarded
 from happysim.sandbox.ownership import Ownership
+from happysim.spec.determinism.first_starts import change_by_starts
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.step.process import NodeProcess
@@ -126,6 +127,8 @@ def check_hidden_state(scenario: Scenario, tables: Tables, *, is_quick: bool = F
         _CHANGES[scenario.function] = hidden.kinds, changed
     kinds, changed = _CHANGES.get(scenario.function, ((), None))
     if changed and kinds == hidden.kinds:
+        raise hidden_state_error(changed)
+    if changed := change_by_starts(scenario.function, tables):
         raise hidden_state_error(changed)
 
 

@@ -1,10 +1,10 @@
-"""The sandbox of a scenario function, which only keeps database drivers from real servers."""
+"""The sandbox of a scenario function, which keeps database drivers from real servers."""
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from contextvars import ContextVar
 from typing import Any
 
@@ -12,6 +12,7 @@ from happysim.errors import ScenarioError
 from happysim.sandbox import exits
 from happysim.sandbox.intercept import LISTENERS, InterceptedCall, Sandbox, sandboxed
 from happysim.sandbox.panics import is_panic
+from happysim.spec.determinism.first_starts import watching_starts
 
 # The packages of the drivers that `redis_server` and `postgres_server` support.
 DRIVERS = frozenset(
@@ -64,6 +65,9 @@ class ScenarioSandbox(Sandbox):
 
         if self._guard is None:
             self._guard = self._stack.enter_context(guarding(self._function))
+
+    def starting_nodes(self, tables: Any) -> AbstractContextManager[object]:
+        return watching_starts(self._function, tables)
 
     def permit(self, reach: InterceptedCall) -> None:
         self.kinds.add(reach.kind)
