@@ -7,9 +7,10 @@ operand is compared with a list of the operations that treat all ids alike.
 
 from __future__ import annotations
 
+import operator
 import string
 import sys
-from collections import OrderedDict, deque
+from collections import Counter, OrderedDict, deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import lru_cache, partial
@@ -26,7 +27,7 @@ from typing import Any
 
 from happysim.model.adoption.set_orders import is_checked_code
 from happysim.model.adoption.unique_ids import mirrored
-from happysim.sandbox.cpython import instructions, is_in_c
+from happysim.sandbox.cpython import ATOMS, instructions, is_in_c
 from happysim.sandbox.instruction_watch import InstructionWatch
 from happysim.sandbox.intercept import here
 from happysim.sandbox.stacks import is_supported, operands
@@ -38,8 +39,12 @@ _HOLDERS = (list, tuple, dict, set, frozenset, deque, OrderedDict, bytearray, By
 # These store, format or encode their arguments.
 _NEUTRAL: tuple[Any, ...] = (
     *(len, isinstance, repr, print, format, getattr, setattr, hasattr, next, object.__setattr__),
-    *(type, str, bytes, bool, dict, SimpleNamespace, partial),
+    *(type, str, bytes, bool, dict, SimpleNamespace, partial, operator.eq, operator.ne),
 )
+# These take an argument apart, and those compare the elements of one.
+_SPREADING: tuple[Any, ...] = (Counter, deque, list.extend, deque.extend, set.update, str.join)
+_ORDERING: tuple[Any, ...] = (min, max, sorted)
+_SEQUENCES = (tuple, list)
 _NEUTRAL_PACKAGES = frozenset(
     {"collections", "copy", "dataclasses", "json", "logging", "_pickle", "queue", "typing", "uuid"}
 )
@@ -118,7 +123,7 @@ def _tests_in(code: CodeType) -> dict[int, tuple[int, _Test]]:
         elif step.opname == "BINARY_OP":
             tests[step.offset] = 2, _has_numeric_id
         elif step.opname == "COMPARE_OP" and step.argval not in ("==", "!="):
-            tests[step.offset] = 2, _has_id
+            tests[step.offset] = 2, _comparison_reads
         elif step.opname in _ITERATING:
             tests[step.offset] = 1, _has_id
     return tests
@@ -133,6 +138,39 @@ def _has_id(*values: Any) -> bool:
 
 def _has_numeric_id(*values: Any) -> bool:
     return _has_id(*(value for value in values if type(value) is int))
+
+
+def _comparison_reads(left: Any, right: Any) -> bool:
+    return _has_id(left, right) or _is_ordered_by_id(left, right)
+
+
+def _is_ordered_by_id(left: Any, right: Any) -> bool:
+    """Return whether the order of two values depends on an id in one, against text in the other.
+
+    The order of two ids is left to the mirror image, which reverses it.
+    """
+    if type(left) in _SEQUENCES and type(right) in _SEQUENCES:
+        for one, other in zip(left, right, strict=False):
+            if _is_ordered_by_id(one, other):
+                return True
+            if type(one) in ATOMS and type(other) in ATOMS and one != other:
+                return False
+        return False
+    if type(left) not in _TEXTS or type(right) is not type(left) or _has_id(left) == _has_id(right):
+        return False
+    text, bound = (left, right) if _has_id(left) else (right, left)
+    pairs = enumerate(zip(text, mirrored(text), strict=True))
+    start = next(index for index, (char, image) in pairs if char != image)
+    return len(bound) > start and bound[:start] == text[:start]
+
+
+def _has_bound_on_id(elements: Any) -> bool:
+    """Return whether the order of the collection `elements` depends on an id against other text."""
+    if type(elements) not in _SEQUENCES and not issubclass(type(elements), set):
+        return False
+    values = elements if type(elements) in _SEQUENCES else [*set.__iter__(elements)]
+    ids = [value for value in values if _has_id(value)]
+    return any(_is_ordered_by_id(one, value) for one in ids for value in values)
 
 
 def _slice_reads(text: Any, start: Any, stop: Any) -> bool:
@@ -181,8 +219,12 @@ def _call_reads(is_in_hash: bool, *slots: Any) -> bool:
     if type(callee) is BuiltinFunctionType and issubclass(type(callee.__self__), _TEXTS + _HOLDERS):
         arguments.insert(0, callee.__self__)
         owner = type(callee.__self__)
+    if any(callee is listed for listed in _ORDERING) and any(map(_has_bound_on_id, arguments)):
+        return True
     if not _has_id(*arguments):
         return False
+    if any(callee is listed for listed in _SPREADING):
+        return True
     if type(callee) is FunctionType and callee.__name__ == "<genexpr>":
         return True  # From Python 3.15 on, it gets the iterable itself.
     if owner in _TEXTS:

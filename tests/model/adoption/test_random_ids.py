@@ -2,12 +2,14 @@
 
 import json
 import logging
+import operator
 import pickle
 import re
 import secrets
 import sys
 import uuid
 import zlib
+from collections import Counter, deque
 from dataclasses import dataclass
 from typing import Any
 
@@ -52,6 +54,13 @@ RARE = {
     "substring": ("text", lambda own, other: "00000" in other),
     "separator": ("bytes", lambda own, other: len(other.split(b"\r\n")) > 1),
     "bound": ("hex", lambda own, other: other < "000" or other > "fff"),
+    "bound in a tuple": ("hex", lambda own, other: (1, other) < (1, "000")),
+    "bound in a record": ("hex", lambda own, other: Request(other) < Request("000")),
+    "least": ("hex", lambda own, other: min([other, "000"]) == other),
+    "first": ("short", lambda own, other: sorted({other, "req-000"}).pop() != other),
+    "counted": ("hex", lambda own, other: Counter(other)["0"] > 12),
+    "spread": ("hex", lambda own, other: " ".join(other).split()[:3] == ["0"] * 3),
+    "last digits": ("hex", lambda own, other: list(deque(other, 3)) == ["0"] * 3),
     "parsed": ("hex", lambda own, other: int(other, 16) % 1000 == 0),
     "loop": ("hex", lambda own, other: all(digit == "0" for digit in other)),
     "digits": ("hex", lambda own, other: other.isdigit()),
@@ -63,7 +72,7 @@ RARE = {
 }
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, order=True)
 class Request:
     id: str
 
@@ -84,6 +93,11 @@ ALIKE = {
     "encoded": ("text", lambda own, other: json.loads(json.dumps(other).encode()) == own),
     "parsed again": ("text", lambda own, other: uuid.UUID(other) == uuid.UUID(own)),
     "stored": ("hex", stores),
+    "operator": ("hex", lambda own, other: operator.eq(own, other)),  # noqa: PLW0108
+    "behind a number": ("hex", lambda own, other: (2, other) < (1, "000")),
+    "above nothing": ("hex", lambda own, other: (1, other) < (1, "") or not max([other, ""])),
+    "among labels": ("short", lambda own, other: min([other, "admin"]) == other),
+    "counted whole": ("hex", lambda own, other: Counter([own, other])[own] > 1),
 }
 WINS |= {name: wins for name, (_, wins) in (RARE | ALIKE).items()}
 
