@@ -77,7 +77,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
     Clocks are virtual: the wall clock starts on 2024-01-01, and the monotonic clock at 0. A
     `random` draw with at most 64 outcomes is enumerated, up to 1,024 combinations in one step.
-    Larger draws are sampled, and the verdict is then at best `Unknown`. UUIDs and tokens are
+    Larger draws are sampled, and the verdict is then at best a sample. UUIDs and tokens are
     unique, but are not varied.
 
     A property reads the program as `world[name]`, which has these read-only attributes:

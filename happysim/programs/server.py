@@ -95,7 +95,7 @@ def postgres_server(
     where it waits; the verdict says so if it has several queries, or calls a function. `Faults`
     adds lost requests and replies (`drops`), clients that crash, and clients that stall (`pauses`).
     `now()`, `pg_sleep`, deadlock detection and timeouts follow virtual time. UUIDs are unique and
-    repeatable. So is `random()`, but the verdict is then at best `Unknown`. The server itself never
+    repeatable. So is `random()`, but the verdict is then at best a sample. The server itself never
     fails.
 
     Large objects, `pg_stat_*`, `xmin`, `pg_terminate_backend`, foreign servers, `CREATE DATABASE`,

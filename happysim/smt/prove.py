@@ -86,7 +86,7 @@ def smt(
       `within` which relates several nodes.
     - An exhausted limit, an interrupt, or a missing z3.
 
-    A proof gets the same warnings of vacuity as a pass of a search.
+    A proof gets the same doubts as a pass of a search.
 
     The result is the same on every machine, unless `seconds` runs out.
 

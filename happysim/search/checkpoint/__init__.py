@@ -216,7 +216,7 @@ class Checkpoint:
             raise CheckpointError("its header does not identify the search")
         if has_other_starts:
             del ours["first worlds"]
-        # Up to 0.11.0, a checkpoint could lack the queued states at the limit on depth.
+        # A checkpoint without `last_level` may lack the queued states at the limit on depth.
         if "last_level" in self.head and _is_deeper(ours["max_depth"], theirs["max_depth"]):
             del ours["max_depth"]
         for what, value in ours.items():

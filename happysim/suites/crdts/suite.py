@@ -136,8 +136,8 @@ def state_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
         or_set = suites.state_crdt(MySet, updates=[lambda s: s.add("x"), lambda s: s.remove("x")])
 
-    Updates and `merge` may change the replica, or return a new one; each call decides. A verdict
-    reports an update that never changes a replica. `merge`, `value` and `state`
+    Updates and `merge` may change the replica, or return a new one; each call decides. An update
+    that never changes a replica is a doubt. `merge`, `value` and `state`
     may be functions or the names of methods, and the last two also properties or attributes.
 
     Args:
