@@ -60,7 +60,7 @@ def delay_beside_data(second: Any, seconds: Any, where: str) -> Any:
     return seconds if second is OMITTED else second
 
 
-def timer_with_data(site: Site, name: str, data: Any, where: str) -> str:
+def timer_with_data(site: Site, name: str, data: Any, where: str) -> DataTimer:
     """Return the timer called `name` that carries `data`."""
     data, aliases = data if type(data) is OfWait else (data, ())
     timer = DataTimer(name, freeze(data, f"{where}: the data"), aliases)

@@ -115,7 +115,7 @@ def test_a_correct_endless_model_passes_as_sampled(checked, style):
     assert "sampled, no violation" in text
     assert "the budget ran out" in text
     budget = result["details"]["budget"]
-    assert 100_000 <= budget["work"] < 200_000
+    assert 75_000 <= budget["work"] < 200_000  # A part is left to the work that follows.
     assert ("crashes" in budget["faults"]) is (style != "one node")
     assert not budget["may_be_finite"]
     assert "seems finite" not in text
@@ -345,7 +345,7 @@ def test_a_vacuous_sample_gets_more_work_and_is_inconclusive(checked, prop, lack
     text, (result,) = checked(f"prop = {prop}", "--budget", "0.02")
     assert result["status"] == "inconclusive"
     assert lack in text
-    assert result["details"]["budget"]["work"] >= 4 * 20_000
+    assert result["details"]["budget"]["work"] >= 3 * 20_000
 
 
 @pytest.mark.slow

@@ -110,6 +110,20 @@ class ByOrder(ByChoice):
         return self.earlier > 7 and (self.earlier,) != (self.count,)
 
 
+class ByRenewedTimer(Counter):
+    """Sets the timer of its next count, and then cancels that of this one."""
+
+    @action
+    def look(self, host):
+        if self.count > 7:
+            host.set_timer("end", self.count + 2, seconds=1)
+            host.cancel_timer("end", self.count + 1)
+
+    @on.timer("end")
+    def end(self, host, count):
+        self.is_bad = True
+
+
 class Jobs(Node):
     number: int = 0
     is_open: bool = True

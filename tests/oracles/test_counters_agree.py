@@ -13,7 +13,7 @@ import pytest
 from happysim import bfs, check
 from happysim.content import freeze
 from happysim.invariants import leadership
-from happysim.model import picks
+from happysim.model import host, picks
 from happysim.model.counters import forks, numbers, opaque, pasts
 from happysim.sandbox import type_calls
 from happysim.search.state_sets import prover
@@ -42,6 +42,10 @@ def equate_values_on_one_side(patch):
 
 def keep_one_timer_for_each_side(patch):
     patch.setattr(nodes, "_with_blurred_timers", lambda after, before: after)
+
+
+def cancel_all_timers_on_one_side(patch):
+    patch.setattr(host, "is_blurred", lambda data: False)
 
 
 def skip_steps_that_change_no_side(patch):
@@ -102,6 +106,7 @@ def with_kind(kind):
 VARIANTS = [
     (equate_values_on_one_side, with_kind(designs.ByOrder)),
     (keep_one_timer_for_each_side, designs.few_jobs_end),
+    (cancel_all_timers_on_one_side, with_kind(designs.ByRenewedTimer)),
     (skip_steps_that_change_no_side, designs.stays_above_earlier),
     (leave_type_as_it_is, with_kind(designs.ByType)),
     (trust_all_code, with_kind(designs.ByAliasOfType)),

@@ -35,6 +35,7 @@ from happysim.search.state_sets.sizes import Quantity
 from happysim.spec.budget import Budget, budget_sample_of
 from happysim.spec.missing_proof import Remedy
 from happysim.spec.report import Report
+from tests.support.provers import without_proof_for_all_values
 
 
 @message
@@ -312,7 +313,8 @@ class CountingRetrier(Retrier):
         (CountingRetrier, lambda world: True, "`calls` of CountingRetrier keeps growing$"),
     ],
 )
-def test_retries_are_blamed_only_if_no_proof_can_cover_them(kind, holds, cause):
+def test_retries_are_blamed_only_if_no_proof_can_cover_them(kind, holds, cause, monkeypatch):
+    without_proof_for_all_values(monkeypatch)
     prop = always(scenario_with(kind))(holds)
     assert re.match(cause, budget_sample_of(report_on(prop, seconds=1)[prop]).missing_proof.cause)
 

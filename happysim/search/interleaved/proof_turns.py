@@ -255,6 +255,9 @@ class ProofTurns:
         left = self._undecided(provers)
         if not (provers.real.proved and left and all(map(is_companion, left))):
             return
+        has_all_values = any(getattr(each, "covers", "") for each in provers.real.proved.values())
+        if has_all_values and self._search.bounds.budget is not None:
+            return  # A witness may need a high count, so it gets the budgets of a sample.
         if self._work_at_proof is None:
             self._work_at_proof = work
         if work >= max(2 * self._work_at_proof, self._limit):

@@ -264,10 +264,11 @@ class Prover(CheckedSearch):
 
     @property
     def has_only_cut_counters(self) -> bool:
-        """Whether a finished bound has let an integer get high, and has cut no container."""
+        """Whether a finished bound has cut a high integer with no end in sight, and no container."""
         limits = [pair for bounded in self._bounded.values() for pair in bounded.limits.items()]
         of_data = {quantity: size for quantity, size in limits if not is_of_calls(quantity)}
-        is_high = max(of_data.values(), default=0) >= _HIGH_LIMIT
+        endless = of_data.keys() - self._evidence.ceilings.keys() if limits else ()
+        is_high = any(of_data[quantity] >= _HIGH_LIMIT for quantity in endless)
         return is_high and not any(quantity.is_length for quantity in of_data)
 
     @property

@@ -16,7 +16,7 @@ from happysim.search.state_sets.ladder import Ladder
 from happysim.search.state_sets.prover import Prover
 from happysim.search.state_sets.retries.differences import difference_in
 from happysim.spec.missing_proof import UnprovedRetries, no_proof_for_all_values
-from happysim.spec.property import Property
+from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
 from happysim.spec.witness import expects_run
@@ -214,7 +214,9 @@ class Provers:
     def notes_on(self, prop: Property, verdicts: Mapping[Property, Verdict]) -> tuple[Note, ...]:
         """See `Prover`."""
         notes = self._notes_on_bound(prop, verdicts)
-        if self._counters is None or self.real.has_raised or expects_run(prop) or prop.divergence:
+        if self._counters is None or self.real.has_raised:
+            return notes
+        if expects_run(prop) or prop.divergence or prop.sort is Sort.NO_RAISE:
             return notes
         return (*notes, no_proof_for_all_values(self._counters.obstacle(prop)))
 

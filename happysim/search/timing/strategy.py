@@ -274,6 +274,8 @@ class TimedCheck(TurnLoop):
         work = sum(search.work for search in (*self.proofs, *self._all_runs))
         self._witnesses_until = min(self._witnesses_until, work + _WORK_FOR_WITNESSES)
         is_broken = any(verdict.broken for verdict in self.verdicts.values())
+        if self._any_clock.proved and not is_broken:
+            return wanted  # That proof has reached no witness, so they get the work of a sample.
         return [] if is_broken or work >= self._witnesses_until else wanted
 
     def outlook(self) -> Outlook:

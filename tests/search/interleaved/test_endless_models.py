@@ -36,6 +36,7 @@ from happysim.search.turn_loop import TurnLoop
 from happysim.spec.budget import Budget, Outlook, budget_sample_of
 from tests.models.resending import Store, confirmed_is_stored, writer_and_disk
 from tests.support.kernels import one_kernel
+from tests.support.provers import without_proof_for_all_values
 from tests.support.tables import slow_case
 
 pytestmark = one_kernel
@@ -195,6 +196,7 @@ def test_the_budget_counts_all_work_that_is_done_and_no_other(monkeypatch):
         return conclude(loop)
 
     monkeypatch.setattr(Interleaving, "conclude", count_and_conclude)
+    without_proof_for_all_values(monkeypatch)
     prop = counting(Counter, "abcd", None)
     work = budget_sample_of(searched(prop, seconds=0.5)[prop]).work
     assert min(done) > 0

@@ -145,6 +145,13 @@ class HalvingOnTime(Waiting):
         self.seen = self.count // 2
 
 
+class BackingOff(Growing):
+    delay: int = 0
+
+    def more(self, host):
+        self.delay = 2 * self.delay or host.now
+
+
 class Hasty(Waiting):
     def more(self, host):
         host.set_timer("due", seconds=self.deadline + 1e9 - host.now_seconds)
@@ -202,6 +209,7 @@ def test_a_correct_design_is_proved(prop):
         (lags.over(growing, kind=Halving), "applies `//` to a counter or a time in Halving.more"),
         (lags.over(growing, kind=Raising), "a handler may raise"),
         (lags.over(growing, kind=Hasty, timing=Timing()), "a handler"),
+        (lags.over(growing, kind=BackingOff, timing=Timing()), "may overflow"),
         (lags.over(growing, kind=Logging), "`log` keeps getting longer"),
         (lags.over(growing, faults=Faults(crashes=1, rots=1)), "a disk fault"),
         (lags.over(growing, allows=["state"]), "outside their fields"),

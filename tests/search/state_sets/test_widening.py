@@ -14,6 +14,7 @@ from happysim.search.state_sets import prover
 from happysim.search.state_sets.provers import Provers
 from happysim.spec.scenario import Bounds
 from tests.support.kernels import one_kernel
+from tests.support.provers import without_proof_for_all_values
 
 pytestmark = one_kernel
 
@@ -36,6 +37,7 @@ def report_after_bounds(prop, count):
         return len(finished) >= count or self.work > SECOND
 
     with pytest.MonkeyPatch.context() as patch:
+        without_proof_for_all_values(patch)
         patch.setattr(prover, "_WORK_BEFORE_EVIDENCE", 0)
         patch.setattr(prover.Prover, "_widen", counting)
         patch.setattr(prover.Prover, "is_full", property(is_full))

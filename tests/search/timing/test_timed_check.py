@@ -79,10 +79,10 @@ def test_an_unknown_verdict_names_an_exception_or_a_better_strategy():
 
 def test_the_outlook_is_that_of_the_best_search_that_can_still_prove():
     check = check_of()
-    untimed, zones = check.proofs
+    untimed, zones, _ = check.proofs
     untimed.outlook, zones.outlook = lambda: Outlook.ENDING, lambda: Outlook.UNCLEAR
     outlooks = [check.outlook()]
-    for search in check.proofs:
+    for search in untimed, zones:
         search.declined[FINE] = ""
         outlooks.append(check.outlook())
     assert outlooks == [Outlook.ENDING, Outlook.UNCLEAR, Outlook.ENDLESS]
