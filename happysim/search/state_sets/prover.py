@@ -264,12 +264,17 @@ class Prover(CheckedSearch):
 
     @property
     def has_only_cut_counters(self) -> bool:
-        """Whether a finished bound has cut a high integer with no end in sight, and no container."""
+        """Whether a finished bound has cut no container, but an integer at a high value."""
         limits = [pair for bounded in self._bounded.values() for pair in bounded.limits.items()]
         of_data = {quantity: size for quantity, size in limits if not is_of_calls(quantity)}
-        endless = of_data.keys() - self._evidence.ceilings.keys() if limits else ()
-        is_high = any(of_data[quantity] >= _HIGH_LIMIT for quantity in endless)
-        return is_high and not any(quantity.is_length for quantity in of_data)
+        if any(quantity.is_length for quantity in of_data):
+            return False
+        return any(size >= self._high_limit(quantity) for quantity, size in of_data.items())
+
+    def _high_limit(self, quantity: Quantity) -> int:
+        """Return the limit at which a cut shows that `quantity` grows further than it seemed to."""
+        ceiling = self._evidence.ceilings.get(quantity)
+        return _HIGH_LIMIT if ceiling is None else max(_HIGH_LIMIT, ceiling.size)
 
     @property
     def lacks_evidence(self) -> bool:
