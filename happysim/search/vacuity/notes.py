@@ -200,7 +200,7 @@ def _reads_nothing(prop: Property, start: World) -> bool:
     except (PropertyError, HistoryNotKept, IgnoredNotUsedUp):
         return False  # It reads something that this world lacks, such as a simulation's clock.
     # A property may be meant to say only which nodes there are.
-    return is_constant and not attributes_read_by(function) <= {"name", "nodes"}
+    return is_constant and not attributes_read_by(function) <= {"name", "node", "nodes"}
 
 
 def _limits_of_waits(passing: Sequence[Property], tables: Tables, is_simulated: bool) -> list[Note]:

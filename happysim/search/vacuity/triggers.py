@@ -98,7 +98,9 @@ def step_trigger_witness(function: object) -> Witness | None:
 
 def _may_compare(node: ast.AST) -> bool:
     match node:
-        case ast.Call(ast.Name("zip") | ast.Attribute(attr="nodes" | "items" | "keys" | "values")):
+        case ast.Call(ast.Attribute(attr="node" | "nodes")):
+            return False
+        case ast.Call(ast.Name("zip") | ast.Attribute(attr="items" | "keys" | "values")):
             return False
         case ast.Compare():
             return not _is_simple(node)

@@ -125,6 +125,16 @@ def test_a_step_property_whose_condition_is_never_true():
     assert lacks_in(check(leaders_stay)) == ["`before['a'].leads` was never true"]
 
 
+def test_a_step_property_may_get_its_nodes_by_class_and_name():
+    @step_always(service)
+    def leaders_stay(before, after):
+        node = before.node(Node, "a")
+        if node.leads:
+            assert after.node(Node, "a").leads
+
+    assert lacks_in(check(leaders_stay)) == ["`node.leads` was never true"]
+
+
 def test_a_condition_on_what_a_step_has_changed_is_not_sought_in_one_state():
     @step_always(service)
     def beats_are_small(before, after):
