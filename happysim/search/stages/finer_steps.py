@@ -3,7 +3,7 @@
 These multiply the states, and make each step slower. So they are tried only after the search
 without them has left a property unbroken, and only if that one has started a thread, delivered a
 segment of a stream, or changed a file that survives a crash. A proof needs both searches to end.
-If the second does not, the result is a sample.
+If the second does not, the result is a sample, unless a call has hung.
 
 Likewise adopted objects get other values of their large draws, and another order of their sets.
 Those are never all, so the result is always a sample.
@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import fields, is_dataclass, replace
 from typing import Any
 
@@ -29,6 +29,7 @@ from happysim.model.program_form import (
     SET_ORDERS,
     Untried,
 )
+from happysim.sandbox.watchdog import Hang, Stall
 from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.programs.endless_runs import Search, endless_run
 from happysim.search.stages.past_exceptions import exception_in, without_proofs
@@ -45,7 +46,7 @@ from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.missing_proof import MissingProof, Remedy
 from happysim.spec.policy import announcer_of, capabilities
 from happysim.spec.property import Property, Sort
-from happysim.spec.report import Report
+from happysim.spec.report import OwnNote, Report
 from happysim.spec.scenario import Bounds, Scenario, Turn
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.spec.witness import is_companion
@@ -265,7 +266,15 @@ class _SecondSearch:
         if (raised := exception_in(second)) is not None:
             own = next((prop for prop in verdicts if prop.sort is Sort.NO_RAISE), raised.of)
             return without_proofs(replace(report, verdicts={**verdicts, own: raised}))
+        if hangs := [note for note in second.warnings if _is_hang(note)]:
+            return _after_hang(report.with_warnings(hangs), second)
+        report = report.with_notes(self._doubts_on_verdicts(second))
         return _as_samples(report, unproved, self._missing_proof(second), self._bounds)
+
+    def _doubts_on_verdicts(self, second: Report) -> Iterator[OwnNote]:
+        for prop, copy in self._copies.items():
+            if copy in second.verdicts:
+                yield from ((prop, note) for note in second[copy].notes if _is_kept_doubt(note))
 
     def _verdict_on_goal(self, first: Verdict, second: Verdict | None) -> Verdict:
         """Join the verdicts of both searches on a `reachable` goal that the `first` has missed."""
@@ -289,7 +298,7 @@ class _SecondSearch:
         first = self._first
         assumed = [note for note in first.notes if note in first.held_fixed]
         assumed += [note for note in second.notes if note in second.held_fixed]
-        doubts = (note for note in second.notes if note.is_doubt and _is_of_programs(note))
+        doubts = (note for note in second.notes if _is_kept_doubt(note))
         is_out_of_turn = second.stopped == "seconds" and isinstance(self._bounds.seconds, Turn)
         is_stopped = second.stopped == "interrupt" or (is_out_of_turn and self._has_proof)
         report = replace(
@@ -355,9 +364,30 @@ def _verdict_on_exceptions(report: Report) -> Verdict | None:
     return next((verdict for prop, verdict in verdicts if prop.sort is Sort.NO_RAISE), None)
 
 
-def _is_of_programs(note: Note) -> bool:
-    """Return whether `note` is on what programs did, and not on what a short search has missed."""
-    return note.kind in (NoteKind.UNHANDLED, NoteKind.NEVER_ENDS, NoteKind.APPROXIMATION)
+def _is_kept_doubt(note: Note) -> bool:
+    """Return whether `note` is a doubt on what runs did, and not on what a short search missed."""
+    return note.is_doubt and note.kind is not NoteKind.VACUOUS
+
+
+def _is_hang(note: str) -> bool:
+    """Return whether `note` is on a call that did not return.
+
+    A `Stall` only says that the small share of the second search was too little for a sample.
+    """
+    detail = getattr(note, "detail", None)
+    return isinstance(detail, Hang) and not isinstance(detail, Stall)
+
+
+def _after_hang(report: Report, second: Report) -> Report:
+    """Return `report` without its passes, because a call has hung in the `second` search."""
+    reasons = (each.reason for each in second.verdicts.values() if isinstance(each, Unknown))
+    reason = next(reasons, Hang.warning)
+    verdicts = dict(report.verdicts)
+    for prop, verdict in report.verdicts.items():
+        if _is_open(prop, verdict):
+            doubts = tuple(note for note in verdict.notes if note.is_doubt)
+            verdicts[prop] = Unknown(prop, reason=reason, notes=doubts)
+    return replace(report, verdicts=verdicts, complete=False, stopped=second.stopped)
 
 
 def _smaller(policy: Any) -> Any:

@@ -27,7 +27,10 @@ from happysim import (
     uniform,
 )
 from happysim.errors import ScheduleError
+from happysim.search.programs import live_walk
+from happysim.search.stages.finer_steps import with_finer_steps_tried
 from happysim.spec import gate
+from happysim.spec.scenario import Bounds
 
 pytestmark = pytest.mark.usefixtures("finer_steps")
 
@@ -179,6 +182,72 @@ def test_a_plain_connection_is_split_beside_one_with_tls():
     verdict = check(no_deadlock(mixed), by=bfs())
     assert verdict.broken
     assert "port 80" in verdict.reason
+
+
+def one_frame(on_partial_read):
+    """Return a property of programs that call `on_partial_read` only in the second search."""
+
+    async def serve(reader, writer):
+        with closing(writer):
+            if await reader.read(4) != b"ping":
+                on_partial_read()
+
+    async def serves():
+        async with await asyncio.start_server(serve, "0.0.0.0", 80) as server:
+            await server.serve_forever()
+
+    async def sends():
+        await asyncio.sleep(1)
+        _, writer = await asyncio.open_connection("server", 80)
+        with closing(writer):
+            writer.write(b"ping")
+
+    def pair():
+        return World.of(program("server", serves, daemon=True), program("client", sends))
+
+    return no_deadlock(pair)
+
+
+def spin():
+    while True:
+        pass
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("by", [bfs(), uniform(runs=200, workers=1)])
+def test_a_hang_in_the_second_search_is_not_a_pass(by):
+    prop = one_frame(spin)
+    report = explore(prop.scenario, prop, by=by, seconds=5)
+    assert report.has_hung
+    assert "test_finer_gaps.py" in report[prop].reason
+    assert not gate.passes(report, prop)
+
+
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
+def test_a_coroutine_that_only_the_second_search_drops_is_a_doubt():
+    def drop():
+        sleep_for_a_second()
+
+    async def sleep_for_a_second():
+        await asyncio.sleep(1)
+
+    (doubt,) = check(one_frame(drop), by=bfs()).doubts
+    assert "is never awaited" in doubt
+
+
+@pytest.mark.parametrize("is_of_verdict", [False, True])
+def test_a_failure_that_does_not_repeat_in_the_second_search_is_a_doubt(is_of_verdict):
+    prop = one_frame(lambda: None)
+    first = explore(prop.scenario, prop, by=bfs(), beyond_bound=False)
+
+    def search(scenario, properties, bounds, progress):
+        second = explore(scenario, *properties, by=bfs())
+        if is_of_verdict:
+            return second.with_notes([(properties[0], live_walk._NOT_REPEATED)])
+        return second.with_warnings([live_walk._NOT_REPEATED])
+
+    joined = with_finer_steps_tried(first, Bounds(by=bfs()), None, search, is_of_test=False)
+    assert gate.verdict_in(joined, prop).doubts == (live_walk._NOT_REPEATED,)
 
 
 COMMAND = """
