@@ -6,7 +6,7 @@ that Python drew cannot be set again.
 
 So one other seed is tried. The rest follow if it gives another run, if no change of the code
 explains the divergence, or if the user's code may see the order of a set. If the runs differ, but
-none shows the bug, the replay has a doubt. A trace without the header `hash seeds` gets a hint.
+none shows the bug, the replay is a sample. A trace without the header `hash seeds` gets a hint.
 """
 
 from __future__ import annotations
