@@ -2,8 +2,8 @@
 
 An engine may have seen one in a state that the bound cuts off. Otherwise the proved properties are
 checked again without the bound, but still under `assuming`: by a small breadth-first search, which
-finds the shallowest bugs with any seed, and then by random runs. The same runs show which handlers
-the bound excludes.
+finds the shallowest bugs with any seed, then by random runs, and last by one long fair run. The
+random runs also show which handlers the bound excludes.
 
 The sample has its own cache of steps, and its size is counted in work (`runs/work.py`). If it
 cannot end, the verdict is not a proof; see `follow_up_limits.py`.
@@ -30,7 +30,7 @@ from happysim.search.runs import work as prices
 from happysim.search.schedule import follow_under
 from happysim.search.stages.follow_up_limits import LimitReached, cap_after, limited, unfinished
 from happysim.search.stages.past_exceptions import without_proofs
-from happysim.search.strategies.short import ShortBfs, short_runs, step_price
+from happysim.search.strategies.short import OneLongRun, ShortBfs, short_runs, step_price
 from happysim.search.timing.early_timers import with_timer_note
 from happysim.search.vacuity.reached import Reached
 from happysim.search.vacuity.users_bound import bounded_passes, notes_for, with_excluded_handlers
@@ -45,10 +45,12 @@ from happysim.spec.suite import advice
 from happysim.spec.verdict import Broken, Course, Holds, Verdict
 
 # The work of the breadth-first search, and how much deeper than the proof it goes. A model that is
-# narrow enough to get there, such as a counter, needs no runs.
+# narrow enough to get there, such as a counter, needs no random runs.
 _WORK_OF_BFS, _DEPTH_BEYOND = prices.SECOND // 6, 100
 # A small bound has a cheap proof and hides the most, so the runs get the same work after any proof.
 _WORK_OF_RUNS = 2 * prices.SECOND
+# The part of that for the long run: about as many steps as the default gives an endless one.
+_WORK_OF_LONG_RUN = prices.SECOND // 3
 _TITLE = "the sample beyond the bound"
 
 
@@ -234,16 +236,36 @@ class _Sample:
         scenario = report.scenario.with_new_tables()
         # A replay takes its steps in the scenario of its property.
         self._open = {replace(prop, scenario=scenario): prop for prop in properties}
+        seed = seed if isinstance(seed, int) else 1
+        for_runs = [*self._open]
+        for_long_run = []
         if subject_of(scenario) is Subject.NODES and not scenario.tables.externals:
             depth = report.depth + _DEPTH_BEYOND
-            self._check(scenario, ShortBfs(work=_WORK_OF_BFS), _WORK_OF_BFS, depth)
-        runs = short_runs(seed if isinstance(seed, int) else 1, _WORK_OF_RUNS, reached)
-        self._check(scenario, runs, _WORK_OF_RUNS)
+            bfs = ShortBfs(work=_WORK_OF_BFS)
+            covered = self._check(scenario, for_runs, bfs, _WORK_OF_BFS, depth)
+            for_runs = [prop for prop in for_runs if prop not in covered]
+            for prop, verdict in covered.items():
+                if prop.sort is Sort.MONITOR or (isinstance(verdict, Holds) and verdict.exhaustive):
+                    self._open.pop(prop, None)
+            # The long run does not check monitors.
+            for_long_run = [prop for prop in self._open if prop.sort is not Sort.MONITOR]
+        work = _WORK_OF_RUNS - _WORK_OF_LONG_RUN if for_long_run else _WORK_OF_RUNS
+        self._check(scenario, for_runs, short_runs(seed, work, reached), work)
+        long_run = OneLongRun(seed, runs=1, workers=1, work=_WORK_OF_LONG_RUN)
+        self._check(scenario, for_long_run, long_run, _WORK_OF_LONG_RUN)
 
     def _check(
-        self, scenario: Scenario, policy: Policy, work: int, depth: int | None = None
-    ) -> None:
-        """Check the properties that are still open with `policy`, which gets about `work`."""
+        self,
+        scenario: Scenario,
+        properties: Sequence[Property],
+        policy: Policy,
+        work: int,
+        depth: int | None = None,
+    ) -> dict[Property, Verdict]:
+        """Check those `properties` that are still open with `policy`, which gets about `work`.
+
+        Return the verdicts on those for which it has covered every state up to `depth`.
+        """
         given = self._bounds
         bounds = Bounds(
             max_depth=depth,
@@ -256,7 +278,9 @@ class _Sample:
             samples=given.samples,
             assuming=given.assuming,
         )
-        jobs = jobs_for([*self._open], bounds) if self._open else []
+        properties = [prop for prop in properties if prop in self._open]
+        jobs = jobs_for(properties, bounds) if properties else []
+        covered = {}
         while jobs and self._open:
             job = jobs.pop(0)
             try:
@@ -272,9 +296,9 @@ class _Sample:
             self._record(found)
             if found.stopped == "interrupt":
                 raise KeyboardInterrupt
-            if found.stopped is None:  # It has covered every state up to `depth`.
-                for prop in job.properties:
-                    self._open.pop(prop, None)
+            if found.stopped is None:
+                covered |= {prop: found[prop] for prop in job.properties}
+        return covered
 
     def _record(self, found: Report) -> None:
         """Keep the failures in `found`. An exception in a handler ends the sample."""

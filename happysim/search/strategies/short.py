@@ -16,6 +16,7 @@ from happysim.search.guided.guided_search import GuidedSearch, Options
 from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.search.programs.live_walk import has_live_runs
 from happysim.search.runs import work as prices
+from happysim.search.runs.long_run import LongRun
 from happysim.search.runs.meter import Meter
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.sampler import marks
@@ -116,6 +117,23 @@ class ShortRuns(Guided):
         except KeyboardInterrupt:
             return _report_on(runs.found, search, "interrupt")
         return _report_on(runs.found, search, "runs")
+
+
+@dataclass(frozen=True)
+class OneLongRun(ShortRuns):
+    """The one fair run of `runs/long_run.py`, which stops after `work`."""
+
+    def report(self, search: CheckedSearch, progress: Progress | None) -> Report:
+        """Make that run for the invariants of `search`."""
+        run = LongRun(search, self.seed)
+        try:
+            for _ in run.advance(_ENDLESS):
+                is_decided = all(prop in run.found for prop in search.properties[:-1])
+                if run.budget_work >= self.work or (run.found and is_decided):
+                    break
+        except KeyboardInterrupt:
+            return _report_on(run.found, search, "interrupt")
+        return _report_on(run.found, search, "runs")
 
 
 def short_runs(seed: int, work: int, reached: Reached) -> ShortRuns:

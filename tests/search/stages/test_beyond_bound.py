@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from happysim import (
+    Faults,
     Node,
     Property,
     Timing,
@@ -21,6 +22,7 @@ from happysim import (
     dfs,
     eventually,
     explore,
+    message,
     monitor,
     on,
     portfolio,
@@ -252,6 +254,56 @@ def test_a_hang_or_an_error_prevents_a_proof(what: Any, monkeypatch) -> None:
     verdict = check(at_five(what))
     assert verdict.is_sampled
     assert "the sample beyond the bound ended early" in verdict.reason
+
+
+@message
+class Put:
+    number: int
+
+
+@message
+class Ack:
+    number: int
+
+
+class Primary(Node):
+    """Sends numbers that wrap at 512, which is the bug."""
+
+    count: int = 0
+    is_waiting: bool = False
+
+    @action(when=lambda self: not self.is_waiting)
+    def write(self, host):
+        self.count += 1
+        self.is_waiting = True
+        host.send("b", Put(self.count % 512))
+
+    @on(Ack)
+    def on_ack(self, host, sender, ack):
+        if ack.number == self.count % 512:
+            self.is_waiting = False
+
+
+class Backup(Node):
+    count: int = 0
+
+    @on(Put)
+    def on_put(self, host, sender, put):
+        self.count = max(self.count, put.number)
+        host.send(sender, Ack(put.number))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("duplicates", [0, 2], ids=["narrow", "wide"])
+def test_a_bug_that_needs_one_long_run_is_found(duplicates: int) -> None:
+    @bounded(within=at_most_two)
+    @always(lambda: World.of(Primary("a"), Backup("b"), faults=Faults(duplicates=duplicates)))
+    def is_stored(world):
+        return world["a"].is_waiting or world["a"].count == world["b"].count
+
+    verdict = check(is_stored)
+    assert verdict.broken
+    assert len(verdict.schedule) >= 3 * 512
 
 
 def test_a_property_that_raises_does_not_hide_another() -> None:
