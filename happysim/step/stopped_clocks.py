@@ -9,6 +9,7 @@ from happysim.model.adoption.adopted_outside import (
     CONNECTED_CLOCK_ASSUMED,
     STOPPED_CLOCK,
     STOPPED_CONNECTED_CLOCK,
+    TIME_DECIDES,
 )
 from happysim.model.node import Node
 from happysim.model.note import Note
@@ -27,7 +28,8 @@ def stopped_clocks(kind: type[Node], assumed: Collection[str]) -> set[Note]:
     connection = getattr(kind, "connection", None)
     # The node of an object that takes `schedule` sees for itself if no timer is pending.
     has_timers = getattr(connection, "timers", None) or getattr(connection, "has_schedule", False)
-    if CONNECTED_CLOCK_ASSUMED in assumed and not has_timers and not _may_advance(kind):
+    is_stopped = CONNECTED_CLOCK_ASSUMED in assumed and not has_timers
+    if (is_stopped or TIME_DECIDES in assumed) and not _may_advance(kind):
         doubts.add(STOPPED_CONNECTED_CLOCK)
     return doubts
 

@@ -50,7 +50,11 @@ CONNECTED_CLOCK_ASSUMED = assumption(
     "than a microsecond, so the clocks can drift apart without a bound",
     "each connected object has its own clock, with any drift",
 )
-# These join the two above if nothing can advance that clock.
+TIME_DECIDES = assumption(
+    "no time passed between the timers of a connected object, although a step depends on that",
+    "no time passes between timers",
+)
+# These join the three above if nothing can advance that clock.
 STOPPED_CLOCK = doubt(
     unexplored("an adopted object read a clock that nothing advances, so no deadline passes"),
     "pass timing= to World.of, or call adopt.advance(field, seconds) from a timer",

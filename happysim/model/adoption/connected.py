@@ -18,6 +18,7 @@ from happysim.model.adoption.adopted_outside import (
     MOMENT_NS,
     STOPPED,
     STOPPED_CONNECTED_CLOCK,
+    TIME_DECIDES,
     ClockWasRead,
     Outside,
 )
@@ -25,6 +26,7 @@ from happysim.model.adoption.adopted_sharing import note_copied_globals, on_stac
 from happysim.model.adoption.adopted_state import AdoptedState
 from happysim.model.adoption.connected_calls import Closed, Effects, Event, Sent
 from happysim.model.adoption.connected_clock import LATE_CLOCK, has_kept_reading, may_read_clock
+from happysim.model.adoption.connected_delays import Firing, depends_on_time
 from happysim.model.adoption.connected_schedule import NO_DELAY
 from happysim.model.adoption.connection import (
     PEERS,
@@ -38,7 +40,7 @@ from happysim.model.adoption.connection import (
     timers_of,
 )
 from happysim.model.crash_point import FLUSH_OF_RESTART, FLUSH_OF_START
-from happysim.model.host import Host, listed
+from happysim.model.host import Host, listed, seconds_pair
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node, durable, ghost, on
 from happysim.model.tcp.notices import Disconnected
@@ -163,6 +165,7 @@ class Connected(Node):
             )
         held = self.impl._happysim
         effects = held.use(connected_calls.called, (self._kind(), function, *arguments), {})
+        self._note_use_of_time(host, effects)
         self._perform(host, effects)
         return held.checked_result(effects.result)
 
@@ -181,6 +184,7 @@ class Connected(Node):
     def _fire(self, host: Host, timer: str) -> None:
         self._timers = tuple([each for each in self._timers if each != timer])
         held, is_driven = self.impl._happysim, host._drives_object_clock
+        slack_ns = 0
         if not (is_driven or host._site.has_timing):
             runs = self._clock_ns is not None
             if not (runs or host._site.has_old_clocks) and may_read_clock(
@@ -188,8 +192,10 @@ class Connected(Node):
             ):
                 runs, STOPPED.has_skipped = not STOPPED.is_wanted, STOPPED.is_wanted
             if runs:
-                adopt.advance(self.impl, self._seconds_until(host, timer))
-        self._run(host, connected_calls.fired, timer)
+                seconds = self._seconds_until(host, timer)
+                adopt.advance(self.impl, seconds)
+                slack_ns = round(min(seconds, self._width_of_range(timer)) * NS_PER_S)
+        self._run(host, connected_calls.fired, timer, firing=Firing(timer, slack_ns))
         if is_driven and not held.calls[-1].readings:
             # A property may call a method that reads the clock, and a search may go on from here.
             self._clock_ns = host._object_reading("now", held.outside.now_ns)
@@ -199,11 +205,40 @@ class Connected(Node):
         """Return how far the object's own clock advances when `timer` fires."""
         return self.connection.timers[timer][1]
 
-    def _run(self, host: Host, function: Callable[..., Effects], *arguments: Any) -> None:
+    def _width_of_range(self, timer: str) -> float:
+        """Return the seconds between the shortest and the longest delay of `timer`."""
+        low, high = seconds_pair(self.connection.timers[timer][0].seconds, "connect: Timeout")
+        return high - low
+
+    def _longest_wait(self) -> float:
+        """Return the most seconds by which one timer advances the object's own clock."""
+        return max((seconds for _, seconds in self.connection.timers.values()), default=0.0)
+
+    def _run(
+        self,
+        host: Host,
+        function: Callable[..., Effects],
+        *arguments: Any,
+        firing: Firing | None = None,
+    ) -> None:
         """Like `call`, for `arguments` that no field holds, so that nothing can be shared."""
         held = self.impl._happysim
         arguments = self._kind(), *arguments
-        self._perform(host, held.run((held.current(),), function, arguments, {}, host))
+        effects = held.run((held.current(),), function, arguments, {}, host)
+        self._note_use_of_time(host, effects, firing)
+        self._perform(host, effects)
+
+    def _note_use_of_time(self, host: Host, effects: Effects, firing: Firing | None = None) -> None:
+        """Note it if the last call, which had `effects`, can have another outcome in real time."""
+        if not effects.has_read_clock or host._is_real or TIME_DECIDES in host._site.assumed:
+            return
+        timeouts = [timeout for timeout, _ in self.connection.timers.values()]
+        # A tick lets time pass before any step. A clock without any timer is a doubt anyway.
+        has_tick = any(isinstance(timeout, Tick) for timeout in timeouts)
+        if has_tick or not (timeouts or self.connection.has_schedule):
+            return
+        if depends_on_time(self.impl._happysim, effects, firing, self._longest_wait()):
+            host._site.assumed.add(TIME_DECIDES)
 
     def _move_clock(self, host: Host, effects: Effects, is_first: bool) -> None:
         held = self.impl._happysim
@@ -287,8 +322,13 @@ class Scheduling(Connected):
     # The reading of the object's own clock at which each timer is due. It is empty unless that
     # clock may be read, so that a random delay does not multiply the states.
     _deadlines_ns: tuple[tuple[str, int], ...] = ()
+    # For those of them whose delay is a range: its width, in seconds.
+    _widths: tuple[tuple[str, float], ...] = ()
 
-    happysim_hidden: ClassVar[frozenset[str]] = Connected.happysim_hidden | {"_deadlines_ns"}
+    happysim_hidden: ClassVar[frozenset[str]] = Connected.happysim_hidden | {
+        "_deadlines_ns",
+        "_widths",
+    }
 
     @on.timer(ANY_TIMER)
     def fire_scheduled(self, host: Host, timer: str) -> None:
@@ -305,6 +345,16 @@ class Scheduling(Connected):
         if may_read_clock(type(self), held.snapshot):
             host._site.assumed.add(LATE_CLOCK)
         return 0.0
+
+    def _width_of_range(self, timer: str) -> float:
+        if timer in self.connection.timers:
+            return super()._width_of_range(timer)
+        return dict(self._widths).get(timer, 0.0)
+
+    def _longest_wait(self) -> float:
+        now_ns = int(self.impl._happysim.outside.now_ns)
+        waits = [(deadline_ns - now_ns) / NS_PER_S for _, deadline_ns in self._deadlines_ns]
+        return max([super()._longest_wait(), *waits])
 
     def _move_clock(self, host: Host, effects: Effects, is_first: bool) -> None:
         super()._move_clock(host, effects, is_first)
@@ -323,6 +373,7 @@ class Scheduling(Connected):
                 host.cancel_timer(ANY_TIMER, timer)
         running = [timer for timer in effects.timers if timer in pending]
         deadlines_ns = dict(self._deadlines_ns)
+        widths = dict(self._widths)
         for timer in running:
             if timer in delays or timer not in self._timers:
                 # Only a callback without a delay gets its timer later than it was scheduled.
@@ -331,9 +382,11 @@ class Scheduling(Connected):
                 if self._needs_deadlines(host):
                     now_ns = self.impl._happysim.outside.now_ns
                     deadlines_ns[timer] = now_ns + round(seconds[1] * NS_PER_S)
+                    widths[timer] = seconds[1] - seconds[0]
         self._deadlines_ns = tuple(
             (timer, deadlines_ns[timer]) for timer in running if timer in deadlines_ns
         )
+        self._widths = tuple((timer, widths[timer]) for timer in running if widths.get(timer))
 
     def _needs_deadlines(self, host: Host) -> bool:
         if host._site.has_timing:
