@@ -280,7 +280,7 @@ class _Sample:
         )
         properties = [prop for prop in properties if prop in self._open]
         jobs = jobs_for(properties, bounds) if properties else []
-        covered = {}
+        covered: dict[Property, Verdict] = {}
         while jobs and self._open:
             job = jobs.pop(0)
             try:
