@@ -11,6 +11,7 @@ from happysim.runner import seeded_jobs
 from happysim.spec import budget as budgets
 from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
+from tests.support.provers import without_proof_for_all_values
 from tests.support.tables import slow_case
 
 MODELS = """
@@ -377,6 +378,7 @@ def test_a_search_that_fills_the_memory_is_no_sample(checked):
 
 @pytest.mark.slow
 def test_a_verdict_says_if_the_cap_has_cut_it(checked, monkeypatch):
+    without_proof_for_all_values(monkeypatch)
     monkeypatch.setattr(budgets, "CAP_FACTOR", 0.0002)
     monkeypatch.setattr(budgets, "_REFERENCE_SLOWDOWN", 1)
     monkeypatch.setattr(budgets, "_CAP_SECONDS_MIN", 0)

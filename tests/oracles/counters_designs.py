@@ -2,7 +2,8 @@
 
 import json
 import marshal
-from collections import deque
+from collections import defaultdict, deque
+from dataclasses import dataclass, field
 
 from happysim import Node, World, action, always, message, on, quiescent, step_always
 from happysim.invariants import monotonic, single_leader_per_term
@@ -122,6 +123,112 @@ class ByRenewedTimer(Counter):
     @on.timer("end")
     def end(self, host, count):
         self.is_bad = True
+
+
+class Quota:
+    def __init__(self, used=0):
+        self.used = used
+        self.is_over = used > 7
+
+    def __freeze__(self):
+        return self.used
+
+    @classmethod
+    def __thaw__(cls, used):
+        return cls(used)
+
+
+class ByThaw(Node):
+    quota: Quota = field(default_factory=Quota)
+    is_bad: bool = False
+
+    @action
+    def use(self, host):
+        self.is_bad = self.quota.is_over
+        self.quota.used += 1
+
+
+class ByChangedLoop(Node):
+    """Its loop has a copy of the values, so it must raise if they change while it waits."""
+
+    box: dict = field(default_factory=lambda: {"a": 0, "b": 1})
+    is_bad: bool = False
+
+    @action
+    def add(self, host):
+        self.box["a"] += 1
+
+    @action(when=lambda self: self.box["a"] > 7)
+    async def loop(self, host):
+        for _ in filter(None, self.box.values()):
+            await host.sleep(1)
+
+
+@dataclass(frozen=True)
+class Entry:
+    term: int = field(compare=False)
+    name: str
+
+
+class ByOrderOfSet(Counter):
+    """A set is in the order of its texts, in which 10 comes before 9."""
+
+    entries: frozenset = frozenset()
+
+    @action
+    def look(self, host):
+        if not self.entries and self.count > 7:
+            self.entries = frozenset([Entry(self.count, "a"), Entry(self.count + 1, "b")])
+        elif self.entries:
+            self.is_bad = next(iter(self.entries)).name == "b"
+
+
+class ByOverflow(Counter):
+    total: float = 0.0
+
+    @action
+    def look(self, host):
+        self.total += host.now_seconds * 1e300
+
+
+class Ballot:
+    """It has no `==`."""
+
+    def __init__(self, number):
+        self.number = number
+
+    def __freeze__(self):
+        return self.number
+
+    @classmethod
+    def __thaw__(cls, number):
+        return cls(number)
+
+
+class Copying(Counter):
+    """Leads in a copy of its first count, once it has counted far."""
+
+    first: int | None = None
+
+    @action
+    def add(self, host):
+        if self.first is None:
+            self.first = self.count
+        self.count += 1
+
+
+class Resetting(Node):
+    clock: dict = field(default_factory=lambda: {"a": 0})
+    is_reset: bool = False
+
+    @action(when=lambda self: not self.is_reset)
+    def add(self, host):
+        self.clock["a"] += 1
+
+    @action(when=lambda self: self.clock["a"] > 20)
+    def reset(self, host):
+        self.clock = defaultdict(int, a=20)
+        self.is_reset = True
 
 
 class Jobs(Node):
@@ -251,3 +358,9 @@ one_leader = single_leader_per_term(
     lambda: World.of(Leader("leader"), Follower("follower")), term="term", leads="leads"
 )
 never_sinks = monotonic(lambda: World.of(Sinking("n")), "count")
+clock_rises = monotonic(lambda: World.of(Resetting("n")), "clock")
+one_leader_per_ballot = single_leader_per_term(
+    lambda: World.of(Copying("n"), Node("other")),
+    term=lambda node: Ballot(node.first if node.name == "n" else 0),
+    leads=lambda node: node.name == "other" or node.count > 7,
+)

@@ -10,7 +10,7 @@ from functools import cache
 
 import pytest
 
-from happysim import bfs, check
+from happysim import Timing, World, bfs, check
 from happysim.content import freeze
 from happysim.invariants import leadership
 from happysim.model import host, picks
@@ -135,6 +135,24 @@ def test_a_bug_is_proved_only_by_an_unsound_variant(variant, prop, monkeypatch):
     assert not proved_by(ladder)
     variant(monkeypatch)
     assert prop in proved_by(ladder_of([prop]))
+
+
+@one_kernel
+@pytest.mark.parametrize(
+    "prop",
+    [
+        with_kind(designs.ByThaw),
+        with_kind(designs.ByChangedLoop),
+        with_kind(designs.ByOrderOfSet),
+        designs.is_good.over(lambda: World.of(designs.ByOverflow("n"), timing=Timing())),
+        designs.clock_rises,
+        designs.one_leader_per_ballot,
+    ],
+)
+def test_a_bug_at_the_edge_of_the_engine_is_not_proved(prop):
+    ladder = ladder_of([prop])
+    assert not ladder.is_active
+    assert prop not in proved_by(ladder)
 
 
 @one_kernel

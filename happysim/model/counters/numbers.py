@@ -10,9 +10,19 @@ from math import isinf
 from typing import Any, ClassVar, NamedTuple
 
 from happysim.content.freeze import Frozen, freeze_with
-from happysim.model.counters.forks import ZERO, Side, T, Unknown, current_forks, reject
+from happysim.model.counters.forks import (
+    ZERO,
+    Caller,
+    Side,
+    T,
+    Unknown,
+    current_forks,
+    reject,
+    running_forks,
+)
+from happysim.model.counters.freezing import check_freezing_code, note_frozen
 from happysim.model.counters.opaque import Opaque, check_hash
-from happysim.model.counters.times import Time, note_frozen
+from happysim.model.counters.times import Time
 from happysim.sandbox.type_calls import View
 
 # A stored number may be this many steps below its unknown. Beyond, it is taken to count down.
@@ -203,12 +213,16 @@ def _thaw_number(frozen: tuple[Any, ...]) -> Number:
 
 
 def _freeze_exact(value: Exact) -> Frozen:
+    if running_forks() is not None:
+        check_freezing_code()
     return type(value), int(value)
 
 
 def _thaw_exact(frozen: tuple[Any, ...]) -> Any:
     kind, value = frozen
-    return kind(value)
+    forks = running_forks()
+    # Only handlers count. Other code may compare frozen forms, or ask for the class.
+    return kind(value) if forks is None or forks.caller is Caller.HANDLER else value
 
 
 def _reject_difference(_: object) -> Any:

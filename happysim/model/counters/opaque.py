@@ -22,7 +22,7 @@ _MAY_HASH = {
 }
 _SYMBOLS = {
     "__floordiv__": "//",
-    "__index__": "[...]` or `range",
+    "__index__": "[...] or range",
     "__int__": "int",
     "__mod__": "%",
     "__rpow__": "**",

@@ -7,6 +7,7 @@ change nothing.
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator
+from enum import Enum
 from typing import Any
 
 from happysim.model.counters.forks import Side, current_forks, reject, running_forks
@@ -57,16 +58,15 @@ def by_side(value: Any, invariant: Hashable) -> Any:
             reject("gets a value that is computed from a counter")
         _require_one_form(invariant, Number)
         return forks.domain.exact + _RANKS[side]
-    if isinstance(value, int | float):
-        if value > forks.domain.exact:  # It has no place among the sides.
-            _require_one_form(invariant, int)
-        return value
     if type(value) is dict:
         return {key: by_side(part, invariant) for key, part in value.items()}
     if type(value) is list:
         return [by_side(part, invariant) for part in value]
     if _is_plain_tuple(value):
         return tuple.__new__(type(value), [by_side(part, invariant) for part in value])
+    is_low = type(value) in (int, float, bool) and value <= forks.domain.exact
+    if not (is_low or value is None or type(value) in (str, bytes) or isinstance(value, Enum)):
+        _require_one_form(invariant, int)  # It may have a number with no place among the sides.
     return value
 
 

@@ -8,15 +8,18 @@ agrees with `a - b < 0`. So a delay that a handler has checked is not negative.
 from __future__ import annotations
 
 import enum
-from math import inf, isfinite, isnan
+from math import inf, isnan
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze_with
-from happysim.model.counters.forks import Caller, Unknown, current_forks, reject, running_forks
+from happysim.model.counters.forks import Unknown, current_forks, reject
+from happysim.model.counters.freezing import note_frozen
 from happysim.model.counters.opaque import Opaque
 
 # A bound is a constant, and -1 for just below it, 0 for itself, or 1 for just above it.
 _Bound = tuple[float, int]
+# With a greater constant, a result may overflow.
+_CONSTANT_MAX = 1e20
 _FINITE: tuple[_Bound, _Bound] = (-inf, 1), (inf, -1)
 
 
@@ -70,8 +73,8 @@ class Time(Opaque):
     def _with(self, other: Any, is_larger: bool) -> Time:
         """Return any result of it and `other`. If that `is_larger`, it may be a multiple of one."""
         kind = float if _kind_of(other) is float else self._kind
-        if not isinstance(other, Opaque) and not isfinite(other):
-            reject("computes with a time and an infinite number")
+        if not isinstance(other, Opaque) and abs(other) > _CONSTANT_MAX:
+            reject("computes with a time and a huge number")
         origin = max(self._origin, other._origin) if type(other) is Time else self._origin
         return Time(kind, _Origin.SCALED if is_larger and origin is _Origin.STORED else origin)
 
@@ -100,7 +103,7 @@ class Time(Opaque):
 
     def __floordiv__(self, other: Any) -> Time:
         _kind_of(other)
-        if isinstance(other, Opaque) or other == 0:
+        if isinstance(other, Opaque) or abs(other) < 1 / _CONSTANT_MAX:
             reject("may divide by zero")
         return self._with(other, is_larger=abs(other) < 1)
 
@@ -140,19 +143,6 @@ def _is_within(unknown: Unknown, constant: float, or_equal: bool) -> bool:
         return True
     forks.memory[unknown] = (constant, 1 if or_equal else 0), greatest
     return False
-
-
-def note_frozen(is_one_value: bool) -> None:
-    """Note that an unknown value is being frozen. Code may compare the result, or show it."""
-    forks = running_forks()
-    if forks is None:
-        return
-    forks.on_text()
-    if is_one_value or forks.caller is Caller.HANDLER:
-        return
-    if forks.caller is Caller.PAST:
-        reject("keeps a counter or a time")
-    forks.note_text()
 
 
 def _freeze_time(time: Time) -> Frozen:

@@ -230,6 +230,7 @@ def test_a_shortest_counterexample_outlasts_the_states(stops):
 
 @pytest.mark.slow
 def test_the_prover_stops_at_a_bound_that_is_wide_enough(monkeypatch):
+    without_proof_for_all_values(monkeypatch)
     provers = []
     monkeypatch.setattr(Prover, "stop_widening", lambda prover: provers.append(prover.work))
     prop = stored()

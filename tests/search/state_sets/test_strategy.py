@@ -38,6 +38,7 @@ from tests.models.resending import (
     confirmed_is_stored,
     writer_and_disk,
 )
+from tests.support.provers import without_proof_for_all_values
 
 BY = state_sets()
 
@@ -304,7 +305,9 @@ def test_it_stops_at_a_limit_although_one_set_is_infinite() -> None:
 
 
 @pytest.mark.slow
-def test_ctrl_c_ends_it_with_what_it_has_proved() -> None:
+def test_ctrl_c_ends_it_with_what_it_has_proved(monkeypatch) -> None:
+    without_proof_for_all_values(monkeypatch)
+
     def progress(counts) -> None:
         raise KeyboardInterrupt
 

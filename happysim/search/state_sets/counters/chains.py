@@ -123,8 +123,11 @@ class ChainedProperty(MemoizedProperty):
                 raise
         finally:
             all_reads += reads
+        # Even the frozen form of T differs from that of an equal constant. A history variable of
+        # a standard invariant keeps only values that `==` decides.
+        has_frozen = bool(prefixes) and all(read[1] != "past" for read in reads)
         note_prefix()
-        return prefixes[0] if forks.has_failed or not passes else None
+        return prefixes[0] if forks.has_failed or has_frozen or not passes else None
 
     def _passes_on(self, worlds: Sequence[World]) -> bool:
         prop = self.prop

@@ -19,6 +19,7 @@ from happysim.model.counters.forks import (
     Unsupported,
     all_forks,
     forking,
+    reject,
 )
 from happysim.model.counters.frozen import changed_at, has_counter, is_blurred
 from happysim.model.counters.numbers import Exact, Tracked
@@ -169,6 +170,7 @@ class CountingNode(NodeProcess):
     def _forking(self, function: Callable[..., _T], *arguments: Any) -> _T:
         forks = Forks(self.counting.domain, Caller.HANDLER, self._is_first_branch)
         self.runs += 1
+        self._host = None
         with _only_unsupported(), forking(forks):
             result = self._observer.run(function, *arguments)
         self.comparisons += len(forks.results)
@@ -180,7 +182,8 @@ class CountingNode(NodeProcess):
         host._readings = self._times
 
     def _is_first_branch(self) -> bool:
-        assert self._host is not None
+        if self._host is None:
+            reject("compares a counter or a time while its node is thawed")
         self.forks += 1
         return self._host._pick(_BRANCHES) == 0
 

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from happysim.content.freeze import Frozen
-from happysim.model.counters.frozen import ITEM, KEY, Path, parts_of
+from happysim.model.counters.frozen import ITEM, KEY, Path, has_counter, parts_of
 from happysim.model.node import Node
 from happysim.model.waiting.tasks import Frame
 from happysim.search.state_sets.declined import Declined
@@ -69,6 +69,8 @@ class Observations:
             length = _longest(value)
             if length > _ITEMS_MAX + self._first_lengths.setdefault((slot, position), length):
                 raise Declined(f"`{name}` keeps getting longer")
+            if name != "awaiting" and _has_counter_in_set(value):
+                raise Declined(f"`{name}` has a counter or a time in a set")
             received = {number for _, number in integers_in(message)}
             for path, number in integers_in(value):
                 if name != "awaiting" or _LOCALS in path:
@@ -106,6 +108,14 @@ def integers_in(frozen: Frozen, path: Path = ()) -> Iterator[tuple[Path, int]]:
     for step, part in parts_of(frozen):
         if step != KEY:  # A counter cannot be one.
             yield from integers_in(part, (*path, step))
+
+
+def _has_counter_in_set(frozen: Frozen) -> bool:
+    """Return whether a member or a key in `frozen` has one. Its hash need not have shown that."""
+    parts = parts_of(frozen)
+    return any(
+        has_counter(part) if step == KEY else _has_counter_in_set(part) for step, part in parts
+    )
 
 
 def _longest(frozen: Frozen) -> int:
