@@ -191,30 +191,24 @@ class ByOverflow(Counter):
         self.total += host.now_seconds * 1e300
 
 
+@dataclass(eq=False)
 class Ballot:
-    """It has no `==`."""
-
-    def __init__(self, number):
-        self.number = number
-
-    def __freeze__(self):
-        return self.number
-
-    @classmethod
-    def __thaw__(cls, number):
-        return cls(number)
+    number: int
 
 
-class Copying(Counter):
-    """Leads in a copy of its first count, once it has counted far."""
+class Balloting(Node):
+    """The first node leads in ballot 0. The other leads in that of its first count, but late."""
 
-    first: int | None = None
+    count: int = 0
+    ballot: Ballot | None = None
+    leads: bool = False
 
     @action
     def add(self, host):
-        if self.first is None:
-            self.first = self.count
+        if self.ballot is None:
+            self.ballot = Ballot(0 if self.name == "first" else self.count)
         self.count += 1
+        self.leads = self.name == "first" or self.count > 7
 
 
 class Resetting(Node):
@@ -360,7 +354,5 @@ one_leader = single_leader_per_term(
 never_sinks = monotonic(lambda: World.of(Sinking("n")), "count")
 clock_rises = monotonic(lambda: World.of(Resetting("n")), "clock")
 one_leader_per_ballot = single_leader_per_term(
-    lambda: World.of(Copying("n"), Node("other")),
-    term=lambda node: Ballot(node.first if node.name == "n" else 0),
-    leads=lambda node: node.name == "other" or node.count > 7,
+    lambda: World.of(Balloting("first"), Balloting("second")), term="ballot", leads="leads"
 )
