@@ -58,6 +58,9 @@ _STATES_MIN, _WORK_PER_STATE, _LAST_WORK_MAX = 10_000, 10, 2 * SECOND
 _BUDGETS_TO_STOP_GROWING = 6
 # Its share on ordered links is small, because a false alarm may end it at any time.
 _SHARE_IF_ORDERED = 0.1
+# With a bound of an endless model in hand, it stops at this part of a budget. A smaller budget than
+# the default needs more for a useful bound.
+_PART_FOR_ADVICE = 1 / 4
 # A bound whose limits were all raised so often is wide enough, unless a wider one is cheap.
 _RAISES_ENOUGH = 8
 # An attempt that the budget ends is wasted. So one near its end gets this part of its work early.
@@ -152,6 +155,8 @@ class ProofTurns:
             yield from self._turn_of_counters(provers, other_work)
             if spare and self._has_stopped is None and not self._is_worth_widening(provers):
                 self._has_stopped = self._seems_endless
+            if self._has_had_its_part(provers):
+                self._has_stopped = True
             if self._has_stopped:
                 provers.stop_widening()
                 self._give_up_witnesses(provers, other_work + provers.work)
@@ -174,6 +179,15 @@ class ProofTurns:
         least = max(_FIRST_WORK_FOR_COUNTERS, _SHARE_IF_COSTLY * other_work)
         due = min(_SHARE_FOR_COUNTERS * other_work, most)
         yield from provers.advance_counters(due, due_if_costly=least)
+
+    def _has_had_its_part(self, provers: Provers) -> bool:
+        """Return whether a wider bound would only be advice, and has taken enough from the runs."""
+        bounds = self._search.bounds
+        if bounds.budget is None or bounds.budget.wants_proof or bounds.budget.seconds < SECONDS:
+            return False
+        if provers.work + provers.work_on_counters < _PART_FOR_ADVICE * self._limit:
+            return False
+        return provers.leader.has_bounded_proof and self._seems_endless
 
     def _is_about_to_finish(self, provers: Provers, due: float) -> bool:
         """Return whether a little more than the work `due` is likely to finish a long attempt."""

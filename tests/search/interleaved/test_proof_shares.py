@@ -77,3 +77,20 @@ def test_a_proof_for_all_values_leaves_its_witnesses_to_the_budget(monkeypatch):
     for work in 10, 3 * SECOND:
         turns._give_up_witnesses(turns._provers, work)
     assert witness not in proved
+
+
+@pytest.mark.parametrize(
+    ("work", "has_bound", "is_endless", "stops"),
+    [
+        (6, True, True, True),
+        (4, True, True, False),
+        (6, False, True, False),
+        (6, True, False, False),
+    ],
+)
+def test_a_bound_for_advice_leaves_most_of_the_default_budget(work, has_bound, is_endless, stops):
+    turns = turns_with(
+        is_endless=is_endless, work=work * SECOND, work_on_counters=0, has_bounded_proof=has_bound
+    )
+    turns._search.bounds = Bounds(budget=Budget())
+    assert turns._has_had_its_part(turns._provers) is stops
