@@ -10,6 +10,7 @@ from typing import Any
 
 from happysim.content.freeze import freeze
 from happysim.errors import BadArgument, ProtocolError
+from happysim.model.counters.freezing import unhashed_copy
 from happysim.model.script import Operation, not_negative
 from happysim.model.site import Site
 from happysim.model.timer import DEFAULT_DELAY, DataTimer, OfWait
@@ -114,7 +115,7 @@ def delay_of_wait(seconds: Any, where: str) -> Any:
 def check_immutable(value: object, what: str) -> None:
     """Raise `ProtocolError` if `value` is mutable. `what` names it in the message."""
     try:
-        hash(value)
+        hash(unhashed_copy(value))
     except TypeError:
         advice = "use a tuple for a list, a frozenset for a set, a tuple of pairs for a dict"
         if type(value).__hash__ is None and is_dataclass(value):

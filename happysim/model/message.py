@@ -9,6 +9,7 @@ from typing import Any, TypeVar, dataclass_transform
 from happysim.content.freeze import Frozen, freeze, freeze_plain
 from happysim.content.wrong_calls import explained_with
 from happysim.errors import BadArgument, FreezeError, ProtocolError
+from happysim.model.counters.freezing import unhashed_copy
 
 _C = TypeVar("_C", bound=type[Any])
 
@@ -65,7 +66,7 @@ def freeze_message(sent: object, where: str) -> Frozen:
             "message; send an instance of a class decorated with @message"
         )
     try:
-        hash(sent)
+        hash(unhashed_copy(sent))
     except TypeError as error:
         raise ProtocolError(
             f"{where}: {kind.__name__} holds a mutable value ({error}); "

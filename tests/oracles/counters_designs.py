@@ -125,6 +125,11 @@ class ByRenewedTimer(Counter):
         self.is_bad = True
 
 
+@message
+class Pair:
+    pair: tuple
+
+
 class Quota:
     def __init__(self, used=0):
         self.used = used
@@ -181,6 +186,19 @@ class ByOrderOfSet(Counter):
             self.entries = frozenset([Entry(self.count, "a"), Entry(self.count + 1, "b")])
         elif self.entries:
             self.is_bad = next(iter(self.entries)).name == "b"
+
+
+class ByCachedHash(Counter):
+    """From Python 3.14 on, a tuple keeps the hash that `send` has asked for."""
+
+    def test(self, host):
+        pair = self.count, "a"
+        host.send("n", Pair(pair))
+        return pair in {(9, "a")}
+
+    @on(Pair)
+    def ignore(self, host, sender, pair):
+        pass
 
 
 class ByOverflow(Counter):

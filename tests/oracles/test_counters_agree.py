@@ -144,6 +144,7 @@ def test_a_bug_is_proved_only_by_an_unsound_variant(variant, prop, monkeypatch):
         with_kind(designs.ByThaw),
         with_kind(designs.ByChangedLoop),
         with_kind(designs.ByOrderOfSet),
+        with_kind(designs.ByCachedHash),
         designs.is_good.over(lambda: World.of(designs.ByOverflow("n"), timing=Timing())),
         designs.clock_rises,
         designs.one_leader_per_ballot,

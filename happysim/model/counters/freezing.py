@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import sys
 from types import FrameType
+from typing import TypeVar
 
+from happysim.content.freeze import freeze, thaw
 from happysim.model.counters.forks import Caller, reject, running_forks
 
+_T = TypeVar("_T")
 # The modules between a call of `freeze` and the freezer of a counter.
 _OF_FREEZE = ("happysim.content.", "happysim.model.counters.")
 # These only store or send what they freeze, or have a rule for equal forms.
@@ -19,6 +22,8 @@ _MAY_FREEZE = frozenset(
         "model.host_hooks",
         "model.message",
         "model.picks",
+        "model.waiting.calling",
+        "model.waiting.calls",
         "model.waiting.compiler.aliases",
         "model.waiting.compiler.placeholders",
         "model.waiting.consuming",
@@ -33,8 +38,19 @@ _MAY_FREEZE = frozenset(
     )
 )
 _SORTS_SETS = "happysim.content.stable_set"
-# Its sets are of pairs that begin with a unique name, which decides their order.
-_MAY_SORT = "happysim.model.waiting.calling"
+# Their sets are of pairs that begin with a unique name, which decides their order.
+_MAY_SORT = ("happysim.model.waiting.calling", "happysim.model.waiting.calls")
+
+
+def unhashed_copy(value: _T) -> _T:
+    """Return `value`, or on counters a copy, so that happysim and the user hash different objects.
+
+    From Python 3.14 on a tuple caches its hash, and would hide the next use of a counter in it.
+    """
+    if running_forks() is None:
+        return value
+    copy: _T = thaw(freeze(value))
+    return copy
 
 
 def note_frozen(is_one_value: bool) -> None:
@@ -59,7 +75,7 @@ def check_freezing_code() -> None:
         is_sorting |= _module_of(frame) == _SORTS_SETS
         frame = frame.f_back
     module = "" if frame is None else _module_of(frame)
-    if is_sorting and module != _MAY_SORT:
+    if is_sorting and module not in _MAY_SORT:
         reject("has a counter or a time in a set")
     if not is_sorting and module not in _MAY_FREEZE:
         reject("compares copies of a counter or a time")

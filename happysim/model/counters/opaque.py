@@ -18,6 +18,7 @@ _MAY_HASH = {
     "happysim.model.host_arguments": ("check_immutable",),
     "happysim.model.message": ("freeze_message",),
     "happysim.model.waiting.calling": ("_send", "_settle"),
+    "happysim.model.waiting.calls": ("__init__",),
     "happysim.content.freeze": ("<lambda>",),
 }
 _SYMBOLS = {

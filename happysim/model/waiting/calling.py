@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from happysim.errors import ProtocolError
+from happysim.model.counters.freezing import unhashed_copy
 from happysim.model.waiting.calls import ANY_CALL, Answer, Failure, NodeCall, QuorumTimeout
 from happysim.model.waiting.conditions import function_of
 from happysim.model.waiting.misuse import not_a_request
@@ -63,7 +64,7 @@ class Caller(Recorder):
             self._set_timer(CALL_TIMEOUT, number, timeout)
         if resend is not None:
             self._set_timer(RESEND, number, resend)
-            resend = Resend(resend, frozenset(requests))
+            resend = Resend(resend, frozenset(unhashed_copy(requests)))
         connections = None
         if host._site.needs is not None:
             peers = [to for to, _ in requests if to != node.name]
@@ -159,7 +160,7 @@ class Caller(Recorder):
                 self._set_wait(index, new(Calling, (*items, lane)))
                 return
             is_reusable = is_reusable and not missing
-            result = dict(sorted(answers))
+            result = unhashed_copy(dict(sorted(answers)))
         if is_reusable:
             self._release_number(number)
         if lane:
@@ -172,7 +173,7 @@ class Caller(Recorder):
         """Return whether the call of task `index` ends, and the error of its function, if any."""
         if not missing:
             return True, None
-        return self._evaluate(index, dict(sorted(answers)))
+        return self._evaluate(index, unhashed_copy(dict(sorted(answers))))
 
     def _evaluate(self, index: int, *arguments: Any) -> tuple[bool, BaseException | None]:
         """Call the function of task `index`. Return whether the task goes on, and its error."""

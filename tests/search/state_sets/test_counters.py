@@ -182,6 +182,30 @@ class Resending(Growing):
         pass
 
 
+class Polling(Growing):
+    @action
+    async def poll(self, host):
+        try:
+            answers = await host.call_all(["n", "m"], Polling.count_of(), timeout=1)
+        except TimeoutError as error:
+            answers = error.answers
+        self.seen = answers.get("n", 0)
+
+    @remote
+    def count_of(self, host):
+        return self.count
+
+
+class Answering(Polling):
+    @action(when=lambda self: False)
+    def add(self, host):
+        pass
+
+    @action(when=lambda self: False)
+    def poll(self, host):
+        pass
+
+
 def reader():
     yield call("n", Read())
 
@@ -190,6 +214,7 @@ def reader():
     "prop",
     [
         lags_by_assertion,
+        lags.over(lambda: World.of(Polling("n"), Answering("m"))),
         lags.over(growing, kind=Resending),
         lags.over(growing, kind=Typed),
         lags.over(growing, kind=Waiting, timing=Timing()),
