@@ -41,6 +41,7 @@ from tests.support.kernels import NATIVE_IS_BUILT, one_kernel
 
 # A larger space is compared up to the last depth that fits.
 WORLDS_MAX = sized(50, 120)
+WORLDS_WITH_LOSS_MAX = 50
 
 
 class Case(NamedTuple):
@@ -347,7 +348,9 @@ def test_engine_and_naive_search_agree_on_random_protocols(case: Case) -> None:
     options: dict[str, Any] = {"history": case.history, "within": BOUNDS[case.bound]}
     if case.bound and not BOUNDS[case.bound](first):
         options["within"] = None
-    counted = explore(first, by=bfs(), max_worlds=WORLDS_MAX, **options)
+    # The naive search tries each set of lost writes, so it is exponential in the depth.
+    worlds_max = WORLDS_WITH_LOSS_MAX if case.faults.unsynced_loss else WORLDS_MAX
+    counted = explore(first, by=bfs(), max_worlds=worlds_max, **options)
     depth = options["max_depth"] = None if counted.complete else counted.depth - 1
     event(f"{case.network.kind} {'cut' if depth else 'all'} {len(str(counted.worlds))}")
     if depth == 0:
@@ -369,15 +372,17 @@ def test_engine_and_naive_search_agree_on_random_protocols(case: Case) -> None:
 def assert_finds(case: Case, options: dict[str, Any], wanted: Any, exact: dict[str, int]) -> None:
     first, judged = case.scenario(), properties(case)
     counted = explore(first, by=bfs(), **options)
-    assert (counted.worlds, counted.steps, counted.depth) == (
-        wanted.worlds,
-        wanted.steps,
-        wanted.depth,
-    )
+    assert counted.worlds == wanted.worlds
+    if options["within"] and case.faults.unsynced_loss:
+        # The engine keeps a crash inside a handler if the bound may hide an equal one after it.
+        assert counted.steps >= wanted.steps
+        assert counted.depth <= wanted.depth
+    else:
+        assert (counted.steps, counted.depth) == (wanted.steps, wanted.depth)
     assert choices_found(counted).get("no_handler_raises") == wanted.broken.get("no_handler_raises")
 
     deep = explore(first, by=dfs(), **options)
-    assert (deep.worlds, deep.steps) == (wanted.worlds, wanted.steps)
+    assert (deep.worlds, deep.steps) == (counted.worlds, counted.steps)
 
     found = choices_found(explore(case.scenario, *judged, **options))
     found.pop("no_handler_raises", None)
