@@ -26,6 +26,18 @@ def rare_collection(objects: int) -> Iterator[None]:
         gc.set_threshold(*before)
 
 
+@contextmanager
+def without_collecting() -> Iterator[None]:
+    """Disable the garbage collector. This halves the time to create many acyclic objects."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
+
+
 def is_collection_rare() -> bool:
     """Return whether the collector runs as seldom as it does during a search."""
     return gc.get_threshold()[0] >= _RARE

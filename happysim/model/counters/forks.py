@@ -16,6 +16,7 @@ from traceback import walk_stack, walk_tb
 from types import FrameType
 from typing import Any, NoReturn, TypeVar
 
+from happysim.content.garbage_collection import without_collecting
 from happysim.content.search_variables import search_variable
 from happysim.sandbox.ownership import Owner, owner_of_file
 
@@ -208,7 +209,9 @@ def forking(forks: Forks) -> Iterator[None]:
     """Run the block under `forks`. Raises `Unsupported`, also in place of another error."""
     token = _CURRENT.set(forks)
     try:
-        yield
+        # The collector's callbacks and finalizers would count as code of the call.
+        with without_collecting():
+            yield
     except Exception:
         forks.check()
         raise

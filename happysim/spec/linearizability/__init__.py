@@ -38,6 +38,7 @@ from enum import Enum
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from happysim.content.garbage_collection import without_collecting
 from happysim.content.wrong_calls import explained
 from happysim.spec.linearizability.commands import as_commands
 from happysim.spec.linearizability.explanation import progress, refutation, violation_text
@@ -49,7 +50,7 @@ from happysim.spec.lock_owners import with_callers_as_owners
 from happysim.spec.nondeterministic import determinized
 from happysim.spec.objects import SequentialObject, as_object
 from happysim.spec.remote_operations import with_operations
-from happysim.worlds.client_history.events import Events, HistoryError, without_collecting
+from happysim.worlds.client_history.events import Events, HistoryError
 from happysim.worlds.client_history.history import Call, History
 
 _set = object.__setattr__

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from happysim.content.garbage_collection import without_collecting
 from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.transactions.anomaly import Anomaly
 from happysim.spec.transactions.cycles import CycleFinder, Step, Times
@@ -19,7 +20,7 @@ from happysim.spec.transactions.guessed_order import guessed_positions
 from happysim.spec.transactions.level import LEVELS, Level, Order, Rules, bounds_of
 from happysim.spec.transactions.observed import Observed
 from happysim.spec.transactions.transaction import COMMITTED, Transaction, checked
-from happysim.worlds.client_history.events import HistoryError, without_collecting
+from happysim.worlds.client_history.events import HistoryError
 
 _BUDGET = 100  # orders of writes that are tried by default
 

@@ -8,17 +8,16 @@ order from timestamped calls in one pass.
 
 from __future__ import annotations
 
-import gc
 import math
 from bisect import bisect_left, bisect_right
 from collections import deque
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from operator import itemgetter
 from typing import Any, NamedTuple
 
 from happysim.content.codec import native_part
 from happysim.content.freeze import Frozen, freeze
+from happysim.content.garbage_collection import without_collecting
 from happysim.errors import HappysimError
 
 
@@ -42,18 +41,6 @@ class Events(NamedTuple):
     results: Sequence[Any]
     operation_contents: Sequence[Frozen]
     result_contents: Sequence[Frozen]
-
-
-@contextmanager
-def without_collecting() -> Iterator[None]:
-    """Disable the garbage collector. This halves the time to create many acyclic objects."""
-    was_enabled = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        if was_enabled:
-            gc.enable()
 
 
 def recorded(calls: Iterable[Any]) -> Events:

@@ -1,5 +1,7 @@
 """Proofs for all values of the counters, as a user gets them."""
 
+import gc
+
 import pytest
 
 from benchmarks.models import counting
@@ -313,3 +315,21 @@ def test_a_real_run_withholds_a_proof_that_has_left_it_out(monkeypatch):
 )
 def test_a_chain_has_each_counter_at_t_in_turn(vectors, expected):
     assert has_chain([tuple(map(Side, sides)) for sides in vectors]) is expected
+
+
+@one_kernel
+def test_what_the_collector_runs_is_not_part_of_a_handler():
+    def count_collection(phase, details):  # Hypothesis leaves such a callback behind.
+        return id(phase)
+
+    work = ladder_of([lags]).work
+    threshold = gc.get_threshold()
+    gc.callbacks.append(count_collection)
+    gc.set_threshold(20)
+    try:
+        ladder = ladder_of([lags])
+    finally:
+        gc.set_threshold(*threshold)
+        gc.callbacks.remove(count_collection)
+    assert lags in proved_by(ladder)
+    assert ladder.work == work
