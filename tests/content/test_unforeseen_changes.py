@@ -18,6 +18,8 @@ from happysim import (
     durable,
     simulated,
 )
+from happysim.content.snapshots.global_objects import global_objects
+from happysim.content.snapshots.tree import address_of
 from happysim.sans_io import connect
 from tests.content.test_held_globals import warnings_of, world_of
 
@@ -419,3 +421,46 @@ def test_a_pass_names_the_global_that_an_upgraded_class_has_copied():
     faults = Faults(crashes=1, upgrades=(("a", New),))
     verdict = check(always(lambda: World.of(Old("a"), faults=faults))(lambda world: True))
     assert "`logs`" in " ".join(verdict.notes)
+
+
+def test_a_new_registry_causes_no_walk_over_the_globals_of_other_checks(monkeypatch):
+    events = []
+
+    class Earlier:
+        pass
+
+    class Server:
+        def __init__(self, name):
+            self.last = None
+
+        def step(self):
+            self.last = Event(0)
+            append_to(events, self.last)
+
+    walks = []
+    monkeypatch.setattr(global_objects(Earlier), "walk_again", lambda: walks.append(Earlier))
+    assert check(always(world_of(Server, "step", allows=["state"]))(lambda world: True)).exhaustive
+    assert not walks
+
+
+def test_a_registry_that_one_check_has_found_counts_for_the_classes_of_another():
+    events = []
+
+    class Reader:
+        def read(self):
+            return events
+
+    class Server:
+        def __init__(self, name):
+            self.last = None
+
+        def step(self):
+            self.last = Event(0)
+            append_to(events, self.last)
+
+    of_reader = global_objects(Reader)
+    events.append(Event(0))
+    first = of_reader.current()
+    check(always(world_of(Server, "step", allows=["state"]))(lambda world: True))
+    assert not first.objects[address_of(events[0])].is_registered
+    assert of_reader.current().objects[address_of(events[-1])].is_registered

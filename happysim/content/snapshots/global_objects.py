@@ -92,12 +92,16 @@ def position_of(value: Any) -> int:
 
 
 def learn_registries(step: Callable[[], object]) -> None:
-    """Call `step`, and note each global container to which it adds an object.
+    """Call `step` twice, and note each global container to which it adds an object.
 
     This finds the changes that are made through a variable, which bytecode does not show. The
     objects that such a container gets from now on count as registered, unlike the earlier ones.
     """
-    before = {objects: objects.current() for objects in _INSTANCES}
+    # The instances of all earlier checks would take seconds to walk, so find those of this step.
+    for objects in _INSTANCES:
+        objects.is_used = False
+    step()
+    before = {objects: objects.current() for objects in _INSTANCES if objects.is_used}
     step()
     for objects, walk in before.items():
         for address, found in objects.current().objects.items():
@@ -121,7 +125,10 @@ class GlobalObjects:
 
     Attributes:
         methods: The code of each definition, without constructors.
+        is_used: Set by each call of `current`.
     """
+
+    is_used = False
 
     def __init__(self, definitions: frozenset[Any]) -> None:
         ordered = sorted(definitions, key=lambda it: (str(it.__module__), it.__qualname__))
@@ -146,6 +153,9 @@ class GlobalObjects:
 
     def current(self) -> Walk:
         """Return the objects as they are now."""
+        self.is_used = True
+        if len(_REGISTRIES) != self._registries:
+            self.walk_again()
         if sum(map(len, self._modules)) != self._size:  # A module grows during its import.
             self._read_modules()
         references = self._watched_references()
@@ -172,6 +182,7 @@ class GlobalObjects:
         self._walk = Walk(self._roots(), self._written)
         self._walk.objects = self._near.objects | self._walk.objects
         self._references = self._watched_references()
+        self._registries = len(_REGISTRIES)
 
     def _watched_references(self) -> list[Any]:
         values = map(dict.get, self._spaces, self._names)
