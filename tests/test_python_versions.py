@@ -24,7 +24,9 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.programs.heap.fingerprint import digest
 from happysim.sandbox import code_observer, stacks
 from happysim.sandbox.cpython import constants_in, instructions
+from happysim.sandbox.lazy_imports import resolve_lazy_imports
 from happysim.sandbox.name_uses import name_uses
+from happysim.sandbox.ownership import Ownership
 
 # Before Python 3.14, only this import lets an annotation name something that is not defined.
 HEAD = "" if sys.version_info >= (3, 14) else "from __future__ import annotations"
@@ -275,6 +277,20 @@ is_even = always(lambda: World.of(Walker("w")))(lambda world: world["w"].positio
 def test_a_lazy_import_is_not_hidden_state(load, tmp_path):
     (tmp_path / "strides.py").write_text("STRIDE = 2")
     assert check(load(LAZY).is_even, by=bfs()).holds
+
+
+@pytest.mark.skipif(sys.version_info < (3, 15), reason="needs lazy imports")
+def test_the_lazy_imports_of_a_reloaded_module_are_resolved_again(tmp_path, monkeypatch):
+    (tmp_path / "postponed.py").write_text("lazy from math import tau")
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setitem(sys.modules, "postponed", None)
+    del sys.modules["postponed"]
+    module = importlib.import_module("postponed")
+    for _ in range(2):
+        resolve_lazy_imports(Ownership())
+        assert type(vars(module)["tau"]) is float
+        resolve_lazy_imports(Ownership())  # This finds none.
+        importlib.reload(module)
 
 
 @pytest.mark.skipif(sys.version_info < (3, 12), reason="needs sys.monitoring")
