@@ -849,3 +849,20 @@ def test_a_part_that_two_attributes_reach_stays_one():
             return is_global and self.role.following is self.following and self.again is self.before
 
     assert adopt(Server).is_intact()
+
+
+def test_the_size_of_the_test_session_does_not_hide_a_global(request, monkeypatch):
+    crowd = [Role() for _ in range(global_objects._OBJECTS_MAX)]
+    monkeypatch.setattr(request.config, "crowd", crowd, raising=False)
+    monkeypatch.setattr(request, "param", Role(), raising=False)
+    before = Named(Role())
+    since = Named(Role())
+
+    def look():
+        return before, request, since
+
+    objects = global_objects.GlobalObjects(frozenset({look})).current().objects
+    values = [found.value for found in objects.values()]
+    assert any(value is request.param for value in values)
+    assert any(value is before.name for value in values)
+    assert any(value is since.name for value in values)

@@ -42,6 +42,8 @@ _FOLLOWED = (
     weakref.WeakSet,
     weakref.WeakValueDictionary,
 )
+# Their objects lead to all tests of the session, so they are followed only if they are roots.
+_TEST_RUNNER = frozenset({"_pytest", "pytest", "pluggy"})
 # The most objects in one walk, which then takes some tens of milliseconds.
 _OBJECTS_MAX = 20_000
 # The most references that each snapshot compares, to see whether a container has changed.
@@ -293,7 +295,7 @@ class Walk:
             earlier = _REGISTRIES.get(address_of(value))
             is_cache = found.is_cached or type(value) is _CACHE
             for inner_name, part in parts:
-                if type(part) not in ATOMS:
+                if _is_followed(type(part)):
                     is_added = earlier is not None and address_of(part) not in earlier.objects
                     is_registered = is_registry or is_added
                     inner = Global(part, root.name, root.way, is_registered, is_cache, value)
@@ -370,6 +372,14 @@ def _is_lasting(key: Any) -> bool:
         return all(map(_is_lasting, key))
     is_shared = issubclass(kind, enum.Enum) or not _holds_data(kind)
     return is_shared or kind.__eq__ is not object.__eq__
+
+
+@lru_cache(maxsize=4096)
+def _is_followed(kind: type) -> bool:
+    """Return whether a walk visits a part of the class `kind`."""
+    if package_of(kind) in _TEST_RUNNER:
+        return issubclass(kind, tuple)  # `pytest.param` makes one.
+    return kind not in ATOMS
 
 
 @lru_cache(maxsize=4096)
