@@ -25,6 +25,11 @@ _FUNCTIONS = ("extend", "sorted")
 # What a call has on the stack beside its arguments.
 _BESIDE_ARGUMENTS = {"CALL": 2, "CALL_KW": 3}
 _LITERALS = ("LOAD_CONST", "LOAD_SMALL_INT", "BUILD_LIST")
+_ADD_IN_PLACE = next(
+    bytes([step.opcode, step.arg or 0])
+    for step in dis.get_instructions("a += b")
+    if step.opname == "BINARY_OP"
+)
 # Unique among live objects, like `id`, but it calls no audit hook.
 _address = object.__hash__
 
@@ -63,7 +68,7 @@ class DirectReads:
         if _address(code) in self._observed:
             return None  # DISABLE could outlast this check, and hide the code from the next.
         is_checked = owner_of_file(code.co_filename) in (Owner.USER, Owner.LIBRARY)
-        if not is_checked or not (reads := _possible_reads(code)):
+        if not (is_checked and _may_read(code) and (reads := _possible_reads(code))):
             return _MONITORING.DISABLE
         self._observed[_address(code)] = code, reads
         _MONITORING.set_local_events(tool, code, _MONITORING.events.INSTRUCTION)
@@ -87,6 +92,14 @@ def _fills_list(first: Any) -> bool:
     if type(first) is BuiltinFunctionType and first.__name__ == "extend":
         first = first.__self__
     return first is sorted or first is list.extend or issubclass(type(first), list)
+
+
+def _may_read(code: CodeType) -> bool:
+    """Return False if `code` has no possible reads. Disassembling it takes far longer."""
+    names = (*code.co_names, *code.co_varnames, *code.co_cellvars, *code.co_freevars)
+    if any(name in names for name in _FUNCTIONS):
+        return True
+    return dis.opmap["LIST_EXTEND"] in code.co_code[::2] or _ADD_IN_PLACE in code.co_code
 
 
 def _possible_reads(code: CodeType) -> dict[int, int]:
