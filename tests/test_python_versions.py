@@ -280,17 +280,33 @@ def test_a_lazy_import_is_not_hidden_state(load, tmp_path):
 
 
 @pytest.mark.skipif(sys.version_info < (3, 15), reason="needs lazy imports")
-def test_the_lazy_imports_of_a_reloaded_module_are_resolved_again(tmp_path, monkeypatch):
-    (tmp_path / "postponed.py").write_text("lazy from math import tau")
+def test_a_lazy_import_that_an_edit_adds_is_resolved_after_a_reload(tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(tmp_path)
-    monkeypatch.setitem(sys.modules, "postponed", None)
-    del sys.modules["postponed"]
-    module = importlib.import_module("postponed")
-    for _ in range(2):
-        resolve_lazy_imports(Ownership())
-        assert type(vars(module)["tau"]) is float
-        resolve_lazy_imports(Ownership())  # This finds none.
+    names = ["edited_first", "edited_second"]
+    for name in names:
+        (tmp_path / f"{name}.py").write_text("tau = 0")
+        monkeypatch.setitem(sys.modules, name, None)
+        del sys.modules[name]
+    modules = [*map(importlib.import_module, names)]
+    resolve_lazy_imports(Ownership())
+    for module in modules:
+        (tmp_path / f"{module.__name__}.py").write_text("lazy import colorsys as tau")
         importlib.reload(module)
+    resolve_lazy_imports(Ownership())
+    assert [type(vars(module)["tau"]) for module in modules] == [type(sys)] * 2
+
+
+LAZY_AFTER_A_CHECK = """
+check(always(lambda: World.of(Node("a")))(lambda world: True), by=bfs())
+lazy import colorsys
+"""
+
+
+@pytest.mark.skipif(sys.version_info < (3, 15), reason="needs lazy imports")
+def test_a_lazy_import_below_a_check_is_resolved_by_the_next(load):
+    module = load(LAZY_AFTER_A_CHECK)
+    resolve_lazy_imports(Ownership())
+    assert type(vars(module)["colorsys"]) is type(sys)
 
 
 @pytest.mark.skipif(sys.version_info < (3, 12), reason="needs sys.monitoring")

@@ -9,15 +9,15 @@ from __future__ import annotations
 import sys
 import types
 from contextlib import suppress
+from itertools import compress, count
+from operator import is_not
+from traceback import walk_stack
 from typing import Any
 
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.ownership import Owner, Ownership
 
 _LAZY_IMPORT = getattr(types, "LazyImportType", None)
-# The spec and the number of globals of each module that has no lazy import. A reload changes the
-# spec, and a module grows during its import. A test session has thousands of modules.
-_WITHOUT_ANY: dict[str, tuple[object, int]] = {}
 
 
 def resolve_lazy_imports(owners: Ownership) -> None:
@@ -25,29 +25,12 @@ def resolve_lazy_imports(owners: Ownership) -> None:
     if _LAZY_IMPORT is None:
         return
     seen: set[str] = set()
-    while modules := [name for name in list(sys.modules) if name not in seen]:
-        seen.update(modules)
-        for name in filter(_has_lazy_imports, modules):
-            variables = _globals_of(name)
+    while names := sorted(_MODULES.candidates() - seen):
+        seen.update(names)
+        for name in names:
+            variables: Any = dict_of(sys.modules.get(name))
             if "__file__" in variables and owners.of_module(name) is Owner.USER:
                 _resolve(variables)
-
-
-def _globals_of(name: str) -> Any:
-    module = sys.modules.get(name)
-    return module.__dict__ if type(module) is types.ModuleType else dict_of(module)
-
-
-def _has_lazy_imports(name: str) -> bool:
-    variables = _globals_of(name)
-    spec = variables.get("__spec__")
-    known_spec, known_size = _WITHOUT_ANY.get(name, (None, 0))
-    if spec is not None and spec is known_spec and len(variables) == known_size:
-        return False
-    if _LAZY_IMPORT in map(type, list(variables.values())):
-        return True
-    _WITHOUT_ANY[name] = spec, len(variables)
-    return False
 
 
 def _resolve(variables: dict[str, Any]) -> None:
@@ -56,3 +39,45 @@ def _resolve(variables: dict[str, Any]) -> None:
             # An import that fails raises again where it is used, if a run gets there.
             with suppress(Exception):
                 variables[name] = value.resolve()
+
+
+class _Modules:
+    """Reads the globals of a module again only if its body may have run since.
+
+    A test session has thousands of modules, and thousands of checks.
+    """
+
+    def __init__(self) -> None:
+        # Both are in the order of `sys.modules`.
+        self._modules: list[object] = []
+        self._specs: list[object] = []
+        self._candidates: set[str] = {"__main__"}  # A notebook runs each cell there.
+
+    def candidates(self) -> set[str]:
+        """Return the names of all modules that may have a lazy import."""
+        modules = list(sys.modules.values())
+        kept = self._unchanged(modules)
+        self._modules = modules
+        del self._specs[kept:]
+        for module in modules[kept:]:
+            variables = dict_of(module)
+            self._specs.append(variables.get("__spec__"))
+            if _LAZY_IMPORT in map(type, list(variables.values())):
+                named = sys.modules.copy().items()
+                self._candidates.update(name for name, other in named if other is module)
+        for frame, _ in walk_stack(sys._getframe()):
+            if frame.f_code.co_name == "<module>":  # It may have more imports below.
+                self._candidates.add(str(frame.f_globals.get("__name__")))
+        return self._candidates
+
+    def _unchanged(self, modules: list[Any]) -> int:
+        """Return how many of the first `modules` are as they were."""
+        differences = compress(count(), map(is_not, modules, self._modules))
+        kept = next(differences, min(len(modules), len(self._modules)))
+        # A reload moves a module to the end, and gives it another spec.
+        while kept and dict_of(modules[kept - 1]).get("__spec__") is not self._specs[kept - 1]:
+            kept -= 1
+        return kept
+
+
+_MODULES = _Modules()
