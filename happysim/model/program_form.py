@@ -31,7 +31,21 @@ FILE_CHANGES = "file changes"
 # It gives adopted objects other values of their large draws, and another order of their sets.
 DRAWS = "draws"
 SET_ORDERS = "set orders"
-FINER_OPTIONS = (CUTS, DRAWS, FILE_CHANGES, INSIDE_LINES, PREEMPTIONS, SET_ORDERS)
+# It lets time pass for connected objects: up to their next timer, and an hour if they have none.
+TIMES = "times"
+IDLE_HOURS = "idle hours"
+FINER_OPTIONS = (
+    CUTS,
+    DRAWS,
+    FILE_CHANGES,
+    IDLE_HOURS,
+    INSIDE_LINES,
+    PREEMPTIONS,
+    SET_ORDERS,
+    TIMES,
+)
+# No search tries all that these stand for.
+ONLY_SAMPLED = frozenset({DRAWS, SET_ORDERS, TIMES})
 # Those that are 1, while the scenario of a second search makes its worlds.
 FINER_STEPS: ContextVar[tuple[str, ...]] = ContextVar("FINER_STEPS", default=())
 

@@ -5,11 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from itertools import permutations
 
-from happysim.model.adoption.adopted_outside import (
-    CONNECTED_CLOCK_ASSUMED,
-    STOPPED_CONNECTED_CLOCK,
-    TIME_DECIDES,
-)
+from happysim.model.adoption.adopted_outside import CONNECTED_CLOCK_ASSUMED, STOPPED_CONNECTED_CLOCK
+from happysim.model.adoption.connected_times import UNTRIED_TIMES
 from happysim.model.note import Note, NoteKind, as_notes
 from happysim.model.waivers import WAIVERS, accepts_a_doubt
 from happysim.spec.property import Property, Sort
@@ -40,7 +37,7 @@ def assumed_in(tables: Tables, kind: RunKind) -> list[Note]:
     """Return the assumptions and approximations of the steps in `tables`, for a `kind` of run."""
     notes = [*as_notes(tables.assumptions, NoteKind.ASSUMPTION)]
     if kind.has_times:  # These have only come from the untimed initial state.
-        untimed = CONNECTED_CLOCK_ASSUMED, STOPPED_CONNECTED_CLOCK, TIME_DECIDES
+        untimed = CONNECTED_CLOCK_ASSUMED, STOPPED_CONNECTED_CLOCK, UNTRIED_TIMES
         notes = [note for note in notes if note not in untimed]
     return notes + ([] if tables.programs is None else tables.programs.approximations())
 

@@ -119,7 +119,7 @@ class NodeSetup(SiteOwner):
         notes = {*assumed_of(self.made_with), *self.site.assumed}
         if self.faults.restarts and self._may_crash:
             notes |= set(lost_at_restart(notes))
-        return notes | stopped_clocks(self.kind, notes)
+        return notes | stopped_clocks(self.kind, notes, self.site.allows)
 
     def _should_rerun(self, call: Hashable) -> bool:
         """Count a run of the handler or guard `call`. Return whether to rerun and compare it."""

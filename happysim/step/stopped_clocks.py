@@ -1,4 +1,4 @@
-"""Doubts a node whose adopted object reads a clock that nothing advances."""
+"""Notes a node whose adopted object reads a clock that nothing advances, or only its timers."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from happysim.model.adoption.adopted_outside import (
     CONNECTED_CLOCK_ASSUMED,
     STOPPED_CLOCK,
     STOPPED_CONNECTED_CLOCK,
-    TIME_DECIDES,
 )
+from happysim.model.adoption.connected_times import UNTRIED_TIMES
 from happysim.model.node import Node
 from happysim.model.note import Note
 from happysim.sandbox.class_cache import cache_by_node_class
@@ -20,18 +20,23 @@ from happysim.sandbox.reachable_code import ReachableCode
 from happysim.step.usage.declarations import users_methods
 
 
-def stopped_clocks(kind: type[Node], assumed: Collection[str]) -> set[Note]:
-    """Return the doubts about the clocks in a node of `kind`, whose steps have `assumed` these."""
-    doubts = set()
+def stopped_clocks(
+    kind: type[Node], assumed: Collection[str], allows: Collection[str]
+) -> set[Note]:
+    """Return the notes on the clocks in a node of `kind`, whose steps have `assumed` these.
+
+    `allows` has the words that its world accepts.
+    """
+    notes = set()
     if CLOCK_ASSUMED in assumed and not _may_advance(kind):
-        doubts.add(STOPPED_CLOCK)
-    connection = getattr(kind, "connection", None)
-    # The node of an object that takes `schedule` sees for itself if no timer is pending.
-    has_timers = getattr(connection, "timers", None) or getattr(connection, "has_schedule", False)
-    is_stopped = CONNECTED_CLOCK_ASSUMED in assumed and not has_timers
-    if (is_stopped or TIME_DECIDES in assumed) and not _may_advance(kind):
-        doubts.add(STOPPED_CONNECTED_CLOCK)
-    return doubts
+        notes.add(STOPPED_CLOCK)
+    if CONNECTED_CLOCK_ASSUMED in assumed and not _may_advance(kind):
+        connection = getattr(kind, "connection", None)
+        if connection is None or not (connection.timers or connection.has_schedule):
+            notes.add(STOPPED_CONNECTED_CLOCK)
+        elif connection.skips_time and "time" not in allows:
+            notes.add(UNTRIED_TIMES)
+    return notes
 
 
 @cache_by_node_class

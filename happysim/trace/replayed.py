@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from happysim.model.choice import Choice
 from happysim.model.note import Note
+from happysim.model.program_form import ONLY_SAMPLED
 from happysim.search.schedule import Run
 from happysim.spec.failure_kinds import reason_at_deadline
 from happysim.spec.liveness.recovery_search import recoveries_in
@@ -185,6 +186,8 @@ class Replayed:
     @property
     def is_exhaustive(self) -> bool:
         """Whether its search has left out no run, within the bounds that it names."""
+        if not ONLY_SAMPLED.isdisjoint(self.trace.finer_options):
+            return False
         is_sample = self.hash_seed_doubt or self.smaller_search
         return self.searched.scenario.is_complete and not is_sample
 

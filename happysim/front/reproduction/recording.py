@@ -145,6 +145,7 @@ class Recorder:
         sandbox.emulate = partial(_emulated, call, sandbox)
         snapshot_of = partial(Snapshot.of, is_own=True, interns=sandbox.interns)
         call.before = None if call.use is Use.CREATE else snapshot_of(made)
+        usual_ns = sandbox.before.now_ns  # A second search may pick another time.
         try:
             result = run()
         except (exception_or_panic(), SystemExit) as error:
@@ -159,7 +160,7 @@ class Recorder:
             return result
         finally:
             del sandbox.emulate
-            call.now_ns += sandbox.host_ahead_ns
+            call.now_ns += sandbox.host_ahead_ns + sandbox.before.now_ns - usual_ns
             call.after = snapshot_of(made)
 
 

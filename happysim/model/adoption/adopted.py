@@ -340,7 +340,7 @@ class _Adopt:
         held.outside = held.outside._replace(now_ns=held.outside.now_ns + round(seconds * NS_PER_S))
 
 
-def constructed(
+def constructed(  # noqa: PLR0913 - each keyword is for one kind of caller
     function: Any,
     arguments: Any,
     keywords: Any,
@@ -349,13 +349,16 @@ def constructed(
     *,
     interns: bool = True,
     makers: Makers | None = None,
+    pick_time: Callable[[], int] | None = None,
 ) -> tuple[Any, Adopted]:
     """Return the object that `function` creates, from the clock `outside`, and a copy's proxy.
 
     With the user's `makers`, the verdict names the globals of which the object has copies.
+    For `pick_time`, see `AdoptedSandbox`.
     """
     rebind_from(function)
     maker = AdoptedState(Snapshot(None, aliases=None if interns else ()), outside, is_value)
+    maker.pick_time = pick_time
     parts: list[Any] = []
     made = maker.run((), function, arguments, keywords)
     snapshot = snapshot_of(made, lambda: tuple(maker.calls), parts, interns, is_value)

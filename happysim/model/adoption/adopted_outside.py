@@ -43,18 +43,13 @@ from happysim.sandbox.virtual_system import (
     VirtualSystem,
 )
 
-_WORLD_OR_SUITE = "World.of or the suite"
+WORLD_OR_SUITE = "World.of or the suite"
 CLOCK_ASSUMED = assumption("the clocks of adopted objects moved only when a handler advanced them")
 CONNECTED_CLOCK_ASSUMED = assumption(
-    "each connected object read its own clock, which only its ticks and timeouts advance by more "
-    "than a microsecond, so the clocks can drift apart without a bound",
+    "each connected object read its own clock, so the clocks can drift apart without a bound",
     "each connected object has its own clock, with any drift",
 )
-TIME_DECIDES = assumption(
-    "no time passed between the timers of a connected object, although a step depends on that",
-    "no time passes between timers",
-)
-# These join the three above if nothing can advance that clock.
+# These join the two above if nothing can advance that clock.
 STOPPED_CLOCK = doubt(
     unexplored("an adopted object read a clock that nothing advances, so no deadline passes"),
     "pass timing= to World.of, or call adopt.advance(field, seconds) from a timer",
@@ -64,13 +59,13 @@ STOPPED_CONNECTED_CLOCK = doubt(
     unexplored("a connected object read a clock that nothing advances, so no deadline passes"),
     "pass tick= to connect, or timing= to World.of",
     waiver="time",
-    place=_WORLD_OR_SUITE,
+    place=WORLD_OR_SUITE,
 )
 SLEEP_ASSUMED = doubt(
     unexplored("no message arrived during the time.sleep() of an adopted object"),
     "if it waits for a reply there, check it with program(...)",
     waiver="sleep",
-    place=_WORLD_OR_SUITE,
+    place=WORLD_OR_SUITE,
 )
 # A violation can be due to these, as when a lease outlasts an election.
 CLOCKS_ASSUMED = (CLOCK_ASSUMED, CONNECTED_CLOCK_ASSUMED, SLEEP_ASSUMED)
@@ -104,7 +99,7 @@ PID_ASSUMED = doubt(
     unexplored("all adopted objects had the same process id", detail=MAY_ACCUSE),
     "pass each an id of its own",
     waiver="one-pid",
-    place=_WORLD_OR_SUITE,
+    place=WORLD_OR_SUITE,
 )
 # A search of the stack for the handler skips their frames, because reading a frame is slow.
 PROXY_MODULES = frozenset(
@@ -192,6 +187,8 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     interns = True
     # Returns the site of the node, if a guard or a property makes the call.
     site_of_reader: Callable[[], Site | None] = staticmethod(lambda: None)
+    # Returns the time at which the call has begun, when it first reads the object's own clock.
+    pick_time: Callable[[], int] | None = None
     _readings = _named_draws = 0
     # By kind of rejected call. The object has no host, so the advice for handlers would not help.
     _ADVICE: ClassVar[dict[str, str]] = {
@@ -215,7 +212,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         repeated: Iterable[int] | None = None,
         readings: Iterable[tuple[str, int]] | None = None,
     ) -> None:
-        self.now_ns, self.draws, self._before = outside.now_ns, outside.draws, outside
+        self.now_ns, self.draws, self.before = outside.now_ns, outside.draws, outside
         self.readings, self._asks_host = dict(readings or ()), readings is None
         self.seeded = outside.seeded.copy() if outside.seeded else None
         self.drawn: list[int] = []
@@ -240,13 +237,13 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     def outside(self) -> Outside:
         """The virtual clock and randomness that the object's next call starts with."""
         seeded = Snapshot.of(self.seeded) if self.seeded else None
-        now, is_timed = self.now_ns, self._before.is_timed
+        now, is_timed = self.now_ns, self.before.is_timed
         if self.readings:
-            slept = now - self._before.now_ns
+            slept = now - self.before.now_ns
             is_timed = self._host is not None and self._host._site.has_timing
             if slept or not is_timed:
                 now = [*self.readings.values()][-1] + slept + (0 if is_timed else MOMENT_NS)
-        return tuple.__new__(Outside, (now, self.draws, seeded, is_timed, self._before.orders))
+        return tuple.__new__(Outside, (now, self.draws, seeded, is_timed, self.before.orders))
 
     @property
     def monotonic_start_ns(self) -> int:  # type: ignore[override]
@@ -257,7 +254,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     @property
     def host_ahead_ns(self) -> int:
         """How far the host's clock that the call has read is ahead of `now_ns`, or else 0."""
-        return next(iter(self.readings.values()), self._before.now_ns) - self._before.now_ns
+        return next(iter(self.readings.values()), self.before.now_ns) - self.before.now_ns
 
     @cached_property
     def _host(self) -> Host | None:
@@ -332,8 +329,8 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
 
     def set_order(self, elements: list[Any], caller: FrameType) -> list[Any]:
         usual = super().set_order(elements, caller)
-        if self._before.orders and type(elements[0]) in (str, bytes):
-            for order in self._before.orders:
+        if self.before.orders and type(elements[0]) in (str, bytes):
+            for order in self.before.orders:
                 if len(order) == len(elements) and all(element in order for element in elements):
                     return list(order)
         return usual
@@ -423,16 +420,20 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
                 self.rejected = error
                 raise
         if clock in self.readings:
-            return self.readings[clock] + self.now_ns - self._before.now_ns
+            return self.readings[clock] + self.now_ns - self.before.now_ns
         self._assume(CONNECTED_CLOCK_ASSUMED if self.is_connected else CLOCK_ASSUMED)
+        if self.pick_time is not None and not self.has_read_clock:
+            began_ns = self.pick_time()
+            self.now_ns += began_ns - self.before.now_ns
+            self.before = self.before._replace(now_ns=began_ns)
         self.has_read_clock = True
         return self.now_ns
 
     def _ask_host(self, clock: str) -> None:
         if self._host is not None:
-            if (shown := self._host._object_reading(clock, self._before.now_ns)) is not None:
+            if (shown := self._host._object_reading(clock, self.before.now_ns)) is not None:
                 self.readings[clock] = shown
-        elif self._before.is_timed:
+        elif self.before.is_timed:
             raise ProtocolError(
                 "an adopted object read its clock outside a handler, but under a timing a property "
                 "or a guard has no clock; read an attribute that a tick or a timer keeps up to date"

@@ -146,6 +146,8 @@ class AdoptedState:
     arguments: list[Any] | None = None
     # Whether it has read its own clock, and not that of a host.
     has_read_clock = False
+    # See `AdoptedSandbox.pick_time`. It applies to the next call only.
+    pick_time: Callable[[], int] | None = None
     # See `AdoptedSandbox.tokens`.
     tokens = 0
     # See `AdoptedSandbox.notes`.
@@ -225,6 +227,9 @@ class AdoptedState:
         seed, has_raised = "" if target else given, True
         around = AdoptedSandbox(self.outside, seed, None, () if self._is_value else None)
         around.target = target
+        if self.pick_time is not None:
+            around.pick_time = self.pick_time
+            self.pick_time = None
         around.interns = self.snapshot.interns
         if host is not None:
             around._host = host
@@ -242,7 +247,8 @@ class AdoptedState:
                 result = call_with_originals(call, self.snapshot, live, self._results)
             has_raised = False
         finally:
-            made = given, self.outside, tuple(around.drawn), has_raised, (*around.readings.items(),)
+            readings = (*around.readings.items(),)
+            made = given, around.before, tuple(around.drawn), has_raised, readings
             self.calls.append(tuple.__new__(_Call, made))
             self.outside = around.outside
             self.has_read_clock |= around.has_read_clock

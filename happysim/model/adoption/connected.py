@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import KW_ONLY
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any, ClassVar
 
 from happysim.content.snapshots.identity_use import identity_use
@@ -17,8 +17,6 @@ from happysim.model.adoption.adopted import Adopted, adopt, constructed
 from happysim.model.adoption.adopted_outside import (
     MOMENT_NS,
     STOPPED,
-    STOPPED_CONNECTED_CLOCK,
-    TIME_DECIDES,
     ClockWasRead,
     Outside,
 )
@@ -26,8 +24,14 @@ from happysim.model.adoption.adopted_sharing import note_copied_globals, on_stac
 from happysim.model.adoption.adopted_state import AdoptedState
 from happysim.model.adoption.connected_calls import Closed, Effects, Event, Sent
 from happysim.model.adoption.connected_clock import LATE_CLOCK, has_kept_reading, may_read_clock
-from happysim.model.adoption.connected_delays import Firing, depends_on_time
 from happysim.model.adoption.connected_schedule import NO_DELAY
+from happysim.model.adoption.connected_times import (
+    USUAL_TIMES,
+    Due,
+    times_of_call,
+    times_of_firing,
+    with_timers_set,
+)
 from happysim.model.adoption.connection import (
     PEERS,
     Connection,
@@ -43,6 +47,7 @@ from happysim.model.crash_point import FLUSH_OF_RESTART, FLUSH_OF_START
 from happysim.model.host import Host, listed, seconds_pair
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node, durable, ghost, on
+from happysim.model.program_form import TIMES
 from happysim.model.tcp.notices import Disconnected
 from happysim.model.timer import ANY_TIMER
 from happysim.sandbox.early_bindings import rebind_from
@@ -70,11 +75,14 @@ class Connected(Node):
     # Once the object has kept a reading, every call that reads the clock moves it a moment on.
     _keeps_readings: bool = ghost(False)
     _draws: int = ghost(0)
+    # Only a second search sets these two; see `connected_times.py`.
+    _dues: tuple[Due, ...] = ()
+    _has_other_times: bool = False
 
     connection: ClassVar[Connection]
     happysim_adopts: ClassVar[bool] = True
     happysim_hidden: ClassVar[frozenset[str]] = frozenset(
-        {"_timers", "_clock_ns", "_keeps_readings", "_draws"}
+        {"_timers", "_clock_ns", "_keeps_readings", "_draws", "_dues", "_has_other_times"}
     )
     happysim_copies: ClassVar[dict[str, str]] = {"saved": "impl"}
 
@@ -111,6 +119,10 @@ class Connected(Node):
             "servers": list(ids.values()),
         }
         saved = None if self.saved is None else self.saved._happysim.snapshot
+        pick_time = None
+        if self._clock_ns is not None and self._varies_time(host):  # It has been down.
+            times = times_of_call(host._site, self._clock_ns, ())
+            pick_time = partial(self._picked_time, host, times)
         outside = Outside(self._clock_ns or 0, self._draws)
         arguments = self._kind(), values, saved
         kind: type = type(self)
@@ -122,6 +134,7 @@ class Connected(Node):
             outside,
             interns=interns,
             makers=Makers.of_factory(self.connection.construct),
+            pick_time=pick_time,
         )[1]
         effects = connected_calls.first_effects()
         if effects.has_missed_flush:
@@ -149,6 +162,7 @@ class Connected(Node):
         arguments = [self._ids()[0].get(sender, sender), message]
         if self.connection.connections:
             arguments.append(host.connection)
+        self._offer_times(host)
         self._run(host, connected_calls.delivered, *arguments)
 
     def call(self, function: Member, /, *arguments: Any) -> Any:
@@ -164,8 +178,8 @@ class Connected(Node):
                 "super().on_start(host); to read the object, use the field `impl`"
             )
         held = self.impl._happysim
+        self._offer_times(host)
         effects = held.use(connected_calls.called, (self._kind(), function, *arguments), {})
-        self._note_use_of_time(host, effects)
         self._perform(host, effects)
         return held.checked_result(effects.result)
 
@@ -184,7 +198,7 @@ class Connected(Node):
     def _fire(self, host: Host, timer: str) -> None:
         self._timers = tuple([each for each in self._timers if each != timer])
         held, is_driven = self.impl._happysim, host._drives_object_clock
-        slack_ns = 0
+        before_ns = held.outside.now_ns
         if not (is_driven or host._site.has_timing):
             runs = self._clock_ns is not None
             if not (runs or host._site.has_old_clocks) and may_read_clock(
@@ -192,10 +206,12 @@ class Connected(Node):
             ):
                 runs, STOPPED.has_skipped = not STOPPED.is_wanted, STOPPED.is_wanted
             if runs:
-                seconds = self._seconds_until(host, timer)
-                adopt.advance(self.impl, seconds)
-                slack_ns = round(min(seconds, self._width_of_range(timer)) * NS_PER_S)
-        self._run(host, connected_calls.fired, timer, firing=Firing(timer, slack_ns))
+                adopt.advance(self.impl, self._seconds_until(host, timer))
+        for due in self._dues:
+            if due.timer == timer and not held.has_read_clock:
+                times = times_of_firing(before_ns, held.outside.now_ns, due)
+                held.pick_time = partial(self._picked_time, host, times)
+        self._run(host, connected_calls.fired, timer)
         if is_driven and not held.calls[-1].readings:
             # A property may call a method that reads the clock, and a search may go on from here.
             self._clock_ns = host._object_reading("now", held.outside.now_ns)
@@ -203,42 +219,44 @@ class Connected(Node):
 
     def _seconds_until(self, host: Host, timer: str) -> float:
         """Return how far the object's own clock advances when `timer` fires."""
+        for due in self._dues:
+            if due.timer == timer and self._has_other_times:  # A part of its period has passed.
+                return max(0, due.latest_ns - int(self.impl._happysim.outside.now_ns)) / NS_PER_S
         return self.connection.timers[timer][1]
 
-    def _width_of_range(self, timer: str) -> float:
-        """Return the seconds between the shortest and the longest delay of `timer`."""
-        low, high = seconds_pair(self.connection.timers[timer][0].seconds, "connect: Timeout")
-        return high - low
+    def _varies_time(self, host: Host) -> bool:
+        site = host._site
+        return TIMES in site.finer_options and self.connection.skips_time and not site.has_timing
 
-    def _longest_wait(self) -> float:
-        """Return the most seconds by which one timer advances the object's own clock."""
-        return max((seconds for _, seconds in self.connection.timers.values()), default=0.0)
+    def _offer_times(self, host: Host) -> None:
+        """Let time pass before the next call, unless this step has read the clock already."""
+        held = self.impl._happysim
+        if self._varies_time(host) and not held.has_read_clock:
+            times = times_of_call(host._site, held.outside.now_ns, self._dues)
+            held.pick_time = partial(self._picked_time, host, times)
 
-    def _run(
-        self,
-        host: Host,
-        function: Callable[..., Effects],
-        *arguments: Any,
-        firing: Firing | None = None,
-    ) -> None:
+    def _picked_time(self, host: Host, times: dict[str, int]) -> int:
+        pick = host.choose(list(times))
+        if pick not in USUAL_TIMES:
+            self._has_other_times = True
+        return times[pick]
+
+    def _note_dues(self, effects: Effects) -> None:
+        """Record when each timer is due that runs after a call with `effects`."""
+        delays = {timer: NO_DELAY for timer in effects.timers if timer not in self._timers}
+        for timer in delays.keys() & self.connection.timers:
+            timeout = self.connection.timers[timer][0]
+            delays[timer] = seconds_pair(timeout.seconds, "connect: Timeout")
+        if effects.schedule is not None:
+            delays |= effects.schedule.delays
+        dues = with_timers_set(self._dues, delays, self.impl._happysim.outside.now_ns)
+        self._dues = tuple(dues[timer] for timer in effects.timers)
+
+    def _run(self, host: Host, function: Callable[..., Effects], *arguments: Any) -> None:
         """Like `call`, for `arguments` that no field holds, so that nothing can be shared."""
         held = self.impl._happysim
         arguments = self._kind(), *arguments
-        effects = held.run((held.current(),), function, arguments, {}, host)
-        self._note_use_of_time(host, effects, firing)
-        self._perform(host, effects)
-
-    def _note_use_of_time(self, host: Host, effects: Effects, firing: Firing | None = None) -> None:
-        """Note it if the last call, which had `effects`, can have another outcome in real time."""
-        if not effects.has_read_clock or host._is_real or TIME_DECIDES in host._site.assumed:
-            return
-        timeouts = [timeout for timeout, _ in self.connection.timers.values()]
-        # A tick lets time pass before any step. A clock without any timer is a doubt anyway.
-        has_tick = any(isinstance(timeout, Tick) for timeout in timeouts)
-        if has_tick or not (timeouts or self.connection.has_schedule):
-            return
-        if depends_on_time(self.impl._happysim, effects, firing, self._longest_wait()):
-            host._site.assumed.add(TIME_DECIDES)
+        self._perform(host, held.run((held.current(),), function, arguments, {}, host))
 
     def _move_clock(self, host: Host, effects: Effects, is_first: bool) -> None:
         held = self.impl._happysim
@@ -275,6 +293,8 @@ class Connected(Node):
                 host.sync()
         self._save(effects.saved)
         self._set_timers(host, effects)
+        if self._varies_time(host):
+            self._note_dues(effects)
         self._timers = effects.timers
 
     def _set_timers(self, host: Host, effects: Effects) -> None:
@@ -322,13 +342,8 @@ class Scheduling(Connected):
     # The reading of the object's own clock at which each timer is due. It is empty unless that
     # clock may be read, so that a random delay does not multiply the states.
     _deadlines_ns: tuple[tuple[str, int], ...] = ()
-    # For those of them whose delay is a range: its width, in seconds.
-    _widths: tuple[tuple[str, float], ...] = ()
 
-    happysim_hidden: ClassVar[frozenset[str]] = Connected.happysim_hidden | {
-        "_deadlines_ns",
-        "_widths",
-    }
+    happysim_hidden: ClassVar[frozenset[str]] = Connected.happysim_hidden | {"_deadlines_ns"}
 
     @on.timer(ANY_TIMER)
     def fire_scheduled(self, host: Host, timer: str) -> None:
@@ -346,23 +361,6 @@ class Scheduling(Connected):
             host._site.assumed.add(LATE_CLOCK)
         return 0.0
 
-    def _width_of_range(self, timer: str) -> float:
-        if timer in self.connection.timers:
-            return super()._width_of_range(timer)
-        return dict(self._widths).get(timer, 0.0)
-
-    def _longest_wait(self) -> float:
-        now_ns = int(self.impl._happysim.outside.now_ns)
-        waits = [(deadline_ns - now_ns) / NS_PER_S for _, deadline_ns in self._deadlines_ns]
-        return max([super()._longest_wait(), *waits])
-
-    def _move_clock(self, host: Host, effects: Effects, is_first: bool) -> None:
-        super()._move_clock(host, effects, is_first)
-        assert effects.schedule is not None
-        is_waiting = effects.schedule.was_waiting or effects.schedule.is_waiting
-        if effects.has_read_clock and not (is_first or is_waiting or self.connection.timers):
-            host._site.assumed.add(STOPPED_CONNECTED_CLOCK)
-
     def _set_timers(self, host: Host, effects: Effects) -> None:
         super()._set_timers(host, effects)
         assert effects.schedule is not None
@@ -373,7 +371,6 @@ class Scheduling(Connected):
                 host.cancel_timer(ANY_TIMER, timer)
         running = [timer for timer in effects.timers if timer in pending]
         deadlines_ns = dict(self._deadlines_ns)
-        widths = dict(self._widths)
         for timer in running:
             if timer in delays or timer not in self._timers:
                 # Only a callback without a delay gets its timer later than it was scheduled.
@@ -382,11 +379,9 @@ class Scheduling(Connected):
                 if self._needs_deadlines(host):
                     now_ns = self.impl._happysim.outside.now_ns
                     deadlines_ns[timer] = now_ns + round(seconds[1] * NS_PER_S)
-                    widths[timer] = seconds[1] - seconds[0]
         self._deadlines_ns = tuple(
             (timer, deadlines_ns[timer]) for timer in running if timer in deadlines_ns
         )
-        self._widths = tuple((timer, widths[timer]) for timer in running if widths.get(timer))
 
     def _needs_deadlines(self, host: Host) -> bool:
         if host._site.has_timing:
@@ -456,7 +451,7 @@ def connect(  # noqa: PLR0913 - each keyword is one fact about the object
     A generator is run to its end, and so is a coroutine that never waits. asyncio gives the object
     a loop on which only `time()` works. `time.time()` starts on 2024-01-01, and `time.monotonic()`
     at one day. In an untimed search without a `tick`, a timeout adds its longest period to both.
-    A scheduled callback advances them to its deadline.
+    A scheduled callback advances them to its deadline. A second search tries a few other times.
 
     Args:
         construct: A class or a function that makes the object, at the start and at each restart.
@@ -554,6 +549,7 @@ def _on_disconnected(self: Connected, host: Host, sender: str, notice: Disconnec
         return
     number = host.connection if self.connection.connections else None
     peer = self._ids()[0].get(sender, sender)
+    self._offer_times(host)
     self._run(host, connected_calls.disconnected, peer, number)
 
 

@@ -45,19 +45,12 @@ class Pending(NamedTuple):
 class Schedule:
     """The `pending` callbacks of an object by the name of their timer, during one call.
 
-    `delays` has the range of seconds of each one that this call has scheduled. `was_waiting` is
-    the value of `is_waiting` before the call.
+    `delays` has the range of seconds of each one that this call has scheduled.
     """
 
     def __init__(self, made: Any) -> None:
         self.pending: dict[str, Pending] = {} if made is None else dict(vars(made)[SCHEDULED])
         self.delays: dict[str, tuple[float, float]] = {}
-        self.was_waiting = self.is_waiting
-
-    @property
-    def is_waiting(self) -> bool:
-        """Whether a callback with a delay is pending."""
-        return not all(pending.is_immediate for pending in self.pending.values())
 
     def free_name(self, callback: Any, taken: Container[str]) -> str:
         """Return a name for the timer of `callback` that is neither pending nor `taken`."""

@@ -162,6 +162,12 @@ class Connection:
         """Whether the object sets its own timers, with the callback `schedule`."""
         return self.takes("schedule")
 
+    @property
+    def skips_time(self) -> bool:
+        """Whether it has timers but no tick, so that its clock jumps from one to the next."""
+        has_tick = any(isinstance(timeout, Tick) for timeout, _ in self.timers.values())
+        return not has_tick and (bool(self.timers) or self.has_schedule)
+
     def functions(self) -> tuple[Any, ...]:
         """Return the user's functions among the arguments."""
         timed = [it for each, _ in self.timers.values() for it in (each.call, each.when)]

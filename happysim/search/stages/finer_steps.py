@@ -6,7 +6,8 @@ segment of a stream, or changed a file that survives a crash. A proof needs both
 If the second does not, the result is a sample, unless a call has hung.
 
 Likewise adopted objects get other values of their large draws, and another order of their sets.
-Those are never all, so the result is always a sample.
+Connected objects get other readings of their clocks. Those are never all, so the result is always a
+sample.
 """
 
 from __future__ import annotations
@@ -18,15 +19,19 @@ from dataclasses import fields, is_dataclass, replace
 from typing import Any
 
 from happysim.errors import HappysimError
+from happysim.model.adoption.connected_times import FAILS_AFTER_IDLE_HOUR, has_idle_hour
 from happysim.model.note import Note, NoteKind, doubt, sampled
 from happysim.model.program_form import (
     CUTS,
     DRAWS,
     FILE_CHANGES,
     FINER_OPTIONS,
+    IDLE_HOURS,
     INSIDE_LINES,
+    ONLY_SAMPLED,
     PREEMPTIONS,
     SET_ORDERS,
+    TIMES,
     Untried,
 )
 from happysim.sandbox.watchdog import Hang, Stall
@@ -77,8 +82,8 @@ _NAMES = {
     FILE_CHANGES: "a crash among file changes",
     DRAWS: "other large draws",
     SET_ORDERS: "other orders of sets",
+    TIMES: "other clock readings",
 }
-_ONLY_SAMPLED = DRAWS, SET_ORDERS
 # After a search that has ended and is no proof: the factor on its states, and so many more.
 _GROWTH = 4
 _SPARE_STATES = 1000
@@ -118,11 +123,14 @@ def with_finer_steps_tried(
         proved = [prop for prop in properties if report[prop].holds]
         why = f"the search ended before the runs with {_names_of(options)}"
         return _as_samples(report, proved, MissingProof(why, Remedy.MORE_RUNS), bounds)
-    if only_sampled := [option for option in options if option in _ONLY_SAMPLED]:
+    if only_sampled := [option for option in options if option in ONLY_SAMPLED]:
         why = f"the runs with {_names_of(only_sampled)} can only be sampled"
+        if TIMES in options:
+            why += " (if the property depends on time, pass timing=)"
         report = _as_samples(report, properties, MissingProof(why, Remedy.MORE_RUNS), bounds)
-    if DRAWS in options:
+    if DRAWS in options or TIMES in options:
         # A draw that is least forever is no fair one, so it must not keep a goal from being met.
+        # Nor must a message that is always late.
         properties = [prop for prop in properties if not _needs_fairness(prop)]
     if PREEMPTIONS in options:
         # A monitor would remember the half-made updates of a preempted thread.
@@ -139,13 +147,21 @@ def with_finer_steps_tried(
     if announcer_of(progress):
         # It knows only the properties of the first search.
         progress = FilteredProgress(progress, lambda _: True)
-    second = _SecondSearch(report, properties, options, bounds, is_of_test)
+    widest = [*options, IDLE_HOURS] if TIMES in options else options
+    second = _SecondSearch(report, properties, widest, bounds, is_of_test)
     joined = second.joined_report(search, progress)
+    if TIMES in options and any(map(_fails_after_idle_hour, joined.verdicts.values())):
+        second = _SecondSearch(report, properties, options, bounds, is_of_test)
+        joined = second.joined_report(search, progress).with_warnings([FAILS_AFTER_IDLE_HOUR])
     missed = second.untried.intersection(FINER_OPTIONS).difference(options)
     if missed and any(_needs_all_runs(joined[prop]) for prop in properties):
         wider = missed.union(options)
         return with_finer_steps_tried(first, bounds, progress, search, is_of_test, wider)
     return joined
+
+
+def _fails_after_idle_hour(verdict: Verdict) -> bool:
+    return isinstance(verdict, Broken) and has_idle_hour(verdict.schedule or ())
 
 
 def _untried_in(report: Report, properties: Iterable[Property]) -> set[str]:
@@ -155,7 +171,7 @@ def _untried_in(report: Report, properties: Iterable[Property]) -> set[str]:
 
 
 def _names_of(options: Sequence[str]) -> str:
-    return " or ".join(_NAMES[option] for option in options)
+    return " or ".join(_NAMES[option] for option in options if option != IDLE_HOURS)
 
 
 def _is_untried(note: str) -> bool:
@@ -280,7 +296,7 @@ class _SecondSearch:
         """Join the verdicts of both searches on a `reachable` goal that the `first` has missed."""
         if second is not None and second.holds:
             return second
-        is_sampled = any(option in _ONLY_SAMPLED for option in self._options)
+        is_sampled = any(option in ONLY_SAMPLED for option in self._options)
         if not first.broken or (second is not None and second.broken and not is_sampled):
             return first
         reason = f"not reached, but the runs with {self._what} were only sampled"

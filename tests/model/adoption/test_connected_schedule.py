@@ -215,7 +215,7 @@ def test_a_callback_finds_the_clock_at_its_deadline():
 
 
 @pytest.mark.parametrize("delay", [0, 1])
-def test_a_clock_that_no_delay_advances_is_a_doubt(delay):
+def test_a_callback_that_reads_the_clock_makes_a_sample(delay, finer_steps):
     def read(alarm):
         alarm.ring(time.monotonic())
 
@@ -224,8 +224,8 @@ def test_a_clock_that_no_delay_advances_is_a_doubt(delay):
         return len(world["a"].impl.rung) < 2
 
     verdict = check(rings_once)
-    assert verdict.holds == (delay > 0)
-    assert ("a clock that nothing advances" in repr(verdict)) == (delay == 0)
+    assert verdict.is_sampled
+    assert not verdict.doubts
 
 
 def test_callbacks_fire_on_a_real_loop(tmp_path):
