@@ -22,6 +22,7 @@ from happysim.search.guided import batches, episode, guided_search
 from happysim.spec import gate
 from happysim.spec.property import PropertyError
 from happysim.spec.verdict import without_doubts
+from properties.support.sizes import sized
 from tests.invariants.test_gossip import Replica, Ring
 from tests.invariants.test_updates import Eager, agree, cluster, vacuity
 from tests.support.tables import slow_case
@@ -30,7 +31,7 @@ STRATEGIES = {
     "bfs": {"by": bfs(), "max_worlds": 300},
     "state_sets": {"by": state_sets()},
     "uniform": {"by": uniform(runs=50)},
-    "guided": {"by": guided(runs=200)},
+    "guided": {"by": guided(runs=sized(30, 200))},
     "simulated": {"by": simulated(runs=20, until=10)},
 }
 

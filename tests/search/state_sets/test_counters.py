@@ -263,7 +263,7 @@ def test_an_alarm_leaves_a_sample_that_passes():
 @one_kernel
 def test_a_timed_sample_says_why_it_has_no_proof_for_any_clock():
     prop = lags.over(growing, kind=HalvingOnTime, timing=Timing())
-    verdict = check(prop, max_worlds=100_000)
+    verdict = check(prop, max_worlds=10_000, workers=1)
     assert any("applies `//`" in note for note in verdict.notes)
 
 

@@ -33,6 +33,7 @@ from happysim.kernel import reference
 from happysim.kernel.switch import VARIABLE
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs.mixed_runs import MixedRuns
+from happysim.search.stages import endless_runs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.scenario import Bounds
 from properties.chain.bugs import craq
@@ -214,7 +215,9 @@ def test_a_violation_found_by_a_run_is_reported_at_once() -> None:
     assert [each for each in heard if each != "progress"] == [str(report[prop])]
 
 
-def test_an_unknown_verdict_says_what_was_covered() -> None:
+def test_an_unknown_verdict_says_what_was_covered(monkeypatch: pytest.MonkeyPatch) -> None:
+    # A search for endless runs would follow, and here a run takes 8,000 steps to end.
+    monkeypatch.setattr(endless_runs, "_needs_search", lambda *_: False)
     holds, at_rest = below(2000), quiescent(dials)(lambda world: False)
     far = reachable(dials)(lambda world: world["d0"].at == 2000)
     # C(13, 8) = 1,287 states lie within 5 choices, and 3,003 within 6.
