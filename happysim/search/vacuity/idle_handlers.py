@@ -10,9 +10,11 @@ from happysim.model.note import Note, doubt, vacuous
 from happysim.sandbox.cpython import names_in, nested_code
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.search.vacuity.sources import ignores_arguments, is_users
+from happysim.search.vacuity.unheard_broadcasts import unheard_handlers
 from happysim.spec.coverage.goals import home_of_handler
 from happysim.spec.declarations.records import outer_values
 from happysim.spec.report import Report
+from happysim.worlds.world import World
 
 
 class Idle(NamedTuple):
@@ -55,6 +57,13 @@ def idle_handlers(report: Report, classes: Iterable[type[Node]]) -> Iterator[Idl
             lack = vacuous(f"no {kind.__name__} ever received a message")
             note = doubt(lack, "send it one, or leave it out", waiver=f"unused:{kind.__name__}")
             yield Idle(_owner(kind, names), titles, note)
+
+
+def idle_receivers(report: Report, start: World) -> Iterator[Idle]:
+    """Yield the handlers that never ran in the complete `report`, and that a broadcast misses."""
+    for kind, name, _, note in unheard_handlers(start):
+        if titles := _idle_titles(report, kind, [name]):
+            yield Idle(_owner(kind, [name]), titles, note)
 
 
 def _may_set(kind: type[Node], timer: str) -> bool:

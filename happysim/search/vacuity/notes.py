@@ -101,7 +101,7 @@ def vacuity_notes(
         notes += limits_of_convergence(report, passing, tables, has_checkpoint(bounds.by))
         if tables.has_waiting_handlers:
             notes += _limits_of_waits(passing, tables, report.is_simulated)
-    notes += (note for start in starts[:1] for note in unheard_broadcasts(start))
+    notes += (note for start in starts[:1] for note in unheard_broadcasts(start, scenario))
     # The others concern the code of a scenario, its scripts and its properties.
     if not is_of_suite(scenario):
         notes += _ignored_arguments(scenario)

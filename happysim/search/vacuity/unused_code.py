@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from happysim.model.note import Note
 from happysim.search.vacuity.absent_classes import absent_class_doubt, absent_classes, classes_in
 from happysim.search.vacuity.idle_fault_options import idle_option_doubts
-from happysim.search.vacuity.idle_handlers import idle_handlers
+from happysim.search.vacuity.idle_handlers import idle_handlers, idle_receivers
 from happysim.search.vacuity.impossible_disk_faults import disk_fault_doubts
 from happysim.search.vacuity.notes import passing_in, starts_of
 from happysim.search.vacuity.other_scenarios import OtherScenarios, Search
@@ -37,7 +37,11 @@ def unused_code_doubts(
         return
     idle = []
     if _has_seen_all_runs(report, passing, bounds, starts[0]):
-        idle = list(idle_handlers(report, classes_in(starts)))
+        idle = list(idle_receivers(report, starts[0]))
+        # If a class gets no message at all, the broadcast is the reason.
+        explained = {title for each in idle for title in each.handlers}
+        found = idle_handlers(report, classes_in(starts))
+        idle += [each for each in found if explained.isdisjoint(each.handlers)]
     invariants = [prop for prop in passing if prop.sort is not Sort.REACHABLE]
     absent = [(prop, kind) for prop in invariants for kind in absent_classes(prop, starts)]
     if not (idle or absent):

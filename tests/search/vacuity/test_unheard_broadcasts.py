@@ -1,8 +1,8 @@
-"""A broadcast that reaches nobody passes with a warning that says what to write."""
+"""A broadcast that misses the nodes which handle it is a doubt that says what to write."""
 
 import pytest
 
-from happysim import Node, World, always, check, explore, message, on, simulated
+from happysim import Node, World, action, always, check, explore, message, on, simulated
 
 
 @message
@@ -57,3 +57,102 @@ def test_a_broadcast_that_only_other_classes_handle_names_its_receivers(leader, 
 
 def test_a_cluster_of_one_and_a_broadcast_with_receivers_get_no_warning():
     assert not warnings_for(AddressingLeader)
+
+
+@message
+class Commit:
+    number: int
+
+
+class Replica(Node):
+    last: int = 0
+
+    def on_start(self, host):
+        host.broadcast(Commit(1))
+
+    @on(Commit)
+    def learn(self, host, sender, commit: Commit):
+        self.last = commit.number
+
+
+class NamingReplica(Replica):
+    def on_start(self, host):
+        commit = Commit(1)
+        host.broadcast(commit)
+
+
+class AnsweringReplica(Replica):
+    @on(Commit)
+    def learn(self, host, sender, commit):
+        if commit.number == 1:
+            host.reply(Commit(2))
+
+
+class AddressingReplica(Replica):
+    def on_start(self, host):
+        host.broadcast(Commit(1), to=[*host.peers, "x"])
+
+
+class ForwardingReplica(Replica):
+    @on(Commit)
+    def learn(self, host, sender, commit):
+        host.send("x", commit)
+
+
+def tell_the_learner(host):
+    host.send("x", Commit(1))
+
+
+class HelpedReplica(Replica):
+    @on(Commit)
+    def learn(self, host, sender, commit):
+        tell_the_learner(host)
+
+
+class Learner(Node):
+    last: int = 0
+
+    @action(when=lambda self: self.last == 0)
+    def give_up(self, host):
+        self.last = -1
+
+    @on(Commit)
+    def learn(self, host, sender, commit):
+        self.last = commit.number
+
+
+def with_learner(replica, size=2, allows=()):
+    replicas = [replica(f"r{number}") for number in range(size)]
+    return World.of(*replicas, Learner("x"), allows=allows)
+
+
+def doubts_for(replica, by=None, **arguments):
+    prop = always(with_learner, replica=replica, **arguments)(lambda world: world["x"].last < 2)
+    verdict = check(prop, by=by)
+    assert not verdict.broken
+    return getattr(verdict, "doubts", ())
+
+
+@pytest.mark.parametrize("by", [None, simulated(runs=1)], ids=["search", "simulation"])
+@pytest.mark.parametrize(("replica", "size"), [(Replica, 2), (Replica, 1), (NamingReplica, 2)])
+def test_a_class_that_only_a_broadcast_to_peers_could_reach_is_a_doubt(replica, size, by):
+    (doubt,) = [each for each in doubts_for(replica, by, size=size) if "broadcast" in each]
+    assert f"in {replica.__name__}.on_start never reaches Learner.learn" in doubt
+    assert "to=[*host.peers, 'x']" in doubt.answer
+    assert doubt.waiver == "unused:Learner.learn"
+
+
+def test_a_complete_search_shows_that_other_sends_miss_the_class_too():
+    (doubt,) = doubts_for(AnsweringReplica)
+    assert "never reaches Learner.learn" in doubt
+
+
+@pytest.mark.parametrize("replica", [Replica, AnsweringReplica])
+def test_the_word_accepts_a_handler_that_a_broadcast_misses(replica):
+    assert not doubts_for(replica, allows=("unused:Learner.learn",))
+
+
+@pytest.mark.parametrize("by", [None, simulated(runs=1)], ids=["search", "simulation"])
+@pytest.mark.parametrize("replica", [AddressingReplica, ForwardingReplica, HelpedReplica])
+def test_a_class_that_gets_the_message_otherwise_is_no_doubt(replica, by):
+    assert not doubts_for(replica, by)
