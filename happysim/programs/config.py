@@ -104,6 +104,8 @@ class ProgramConfig:
     may_exit: bool = False
     # Whether it is a test of pytest: any exit fails it, and an unclosed file or socket warns.
     is_test: bool = False
+    # It is called with each `Instance` that has just ended or failed, while that is swapped in.
+    on_end: Callable[[Any], None] | None = field(default=None, compare=False)
     # For a suite: the seconds up to which a deadline of TCP is recorded; see `tcp_deadlines.py`.
     tcp_deadline_max: float = 0
     # Whether a simulation lets a spinning thread wait until something else runs.

@@ -60,7 +60,7 @@ def cache_entries(cached: Any) -> list[tuple[Any, Any]]:
     return list(zip(held[1 : 3 * size : 3], held[2 : 3 * size : 3], strict=True))
 
 
-def _call_of(key: Any, is_typed: bool) -> tuple[tuple[Any, ...], dict[str, Any]]:
+def call_of(key: Any, is_typed: bool) -> tuple[tuple[Any, ...], dict[str, Any]]:
     """Return the positional and keyword arguments from which `lru_cache` made `key`."""
     if type(key) is not tuple:
         return (key,), {}
@@ -84,7 +84,7 @@ def _copy_cache(cached: Any) -> Any:
     made = functools.lru_cache(**options)(refill if entries else function)
     for key, result in entries:
         results[:] = [result]
-        args, kwargs = _call_of(key, options["typed"])
+        args, kwargs = call_of(key, options["typed"])
         made(*args, **kwargs)
     results.clear()
     for _ in range(min(cached.cache_info().hits, _HITS_MAX) if entries else 0):

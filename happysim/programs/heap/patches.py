@@ -103,7 +103,7 @@ class Patches:
 
     def swap_in(self) -> None:
         """Apply the patches, because the run resumes."""
-        if changed := self._changed():
+        if changed := self.in_effect():
             self._unpatched.update(changed)
             self._values = list(self._globals())
         for place, held in self._patched.items():
@@ -113,7 +113,7 @@ class Patches:
 
     def swap_out(self) -> None:
         """Undo the patches, because the run pauses."""
-        self._patched = self._changed()
+        self._patched = self.in_effect()
         for place in self._patched:
             place.write(self._unpatched[place])
 
@@ -123,12 +123,12 @@ class Patches:
 
     def parts(self) -> list[Any]:
         """Return the owner, name and value of each patch that is in effect, for the fingerprint."""
-        return [(place.owner, place.name, held) for place, held in self._changed().items()]
+        return [(place.owner, place.name, held) for place, held in self.in_effect().items()]
 
     def _globals(self) -> Iterator[Any]:
         return map(dict.get, self._spaces, self._names, repeat(ABSENT))
 
-    def _changed(self) -> dict[Place, Held]:
+    def in_effect(self) -> dict[Place, Held]:
         """Return the content of each location that differs from the unpatched one."""
         suspects: Iterable[Place] = self._unpatched
         if all(map(is_, self._globals(), self._values)):

@@ -103,6 +103,8 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         self.records: list[tuple[str, str, Any]] = []
         # The cleanups to run when the run is discarded.
         self.at_end: list[Callable[[], None]] = []
+        # The random parts of the names that `tempfile` has made.
+        self.temporary_names: list[str] = []
         # The run's live SQLite connections and cursors, or None until it has one.
         self.of_sqlite: WeakSet[Any] | None = None
 

@@ -10,6 +10,7 @@ import sys
 import warnings
 from collections.abc import Callable, Collection
 from contextlib import nullcontext
+from contextvars import Context
 from functools import partial
 from itertools import filterfalse, islice
 from typing import Any, TypeVar
@@ -19,6 +20,7 @@ from happysim.model.note import Note, NoteKind, assumption
 from happysim.model.uncaught import LIKELY_BUGS, UNCAUGHT, Fate, is_typo
 from happysim.programs.errors import Discarded, ProgramError, is_assertion
 from happysim.programs.frames import is_aside, name_of, own_frame, place
+from happysim.programs.heap.changes import differ
 from happysim.programs.internal_errors import rejection
 from happysim.programs.loop import Task
 from happysim.programs.net import server_link
@@ -33,7 +35,7 @@ from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.unseeded_generators import redirect
 from happysim.programs.states.cancellation import cancellable
 from happysim.programs.states.error_location import with_location
-from happysim.programs.states.isolation import Isolation
+from happysim.programs.states.isolation import Changed, Isolation
 from happysim.programs.states.lingering import LINGERING
 from happysim.programs.states.main_function import run_main
 from happysim.programs.states.swapped_run import SwappedRun
@@ -44,6 +46,7 @@ from happysim.programs.tasks import fate_of
 from happysim.programs.threads.executor import WORKER_IDENTITY_WORDS, TransientWorkers
 from happysim.programs.threads.switching import NeedsThread
 from happysim.programs.uncaught import add_advice, doubt_if_kept, is_failure, note_set_aside
+from happysim.sandbox.cpython import local_values
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import here, sandboxed
 
@@ -89,6 +92,10 @@ class Instance(SwappedRun):
         # The keys of the pending events, in the order of this run's local state.
         self.keys: list[int] = []
         super().__init__(isolation, self.loop)
+        # For `config.on_end`: the changes with which it begins, which are its copies of objects.
+        self.start = self.changed if self.config.on_end else Changed()
+        # Also for that: the thread-locals and context variables that its main thread has changed.
+        self.changed_locals: list[Any] = []
         # Any attributes of the loop beyond this count were added by the program.
         self._of_loop = len(vars(self.loop))
         self.main: Any = None
@@ -192,6 +199,8 @@ class Instance(SwappedRun):
             raise loop.aborted_by
         if loop.by_delay and not self.is_busy:
             loop.rest()
+        if self.config.on_end and (self.is_done or loop.failure):
+            sandboxed(None, self.config.on_end, self)
 
     def _deliver(self, kind: str, what: Any) -> None:
         loop = self.loop
@@ -239,11 +248,27 @@ class Instance(SwappedRun):
         if config.is_plain:
             self.main = loop.create_future()
             body = partial(context.run, run_main, loop, self.main, self.isolation.arguments)
+            if config.on_end:
+                body = partial(self._run_and_compare_locals, body, context)
         else:
             coroutine = config.main(*self.isolation.arguments)
             self.main = loop.create_task(coroutine, name=config.name, context=context)
         if config.is_plain or config.preemptions or self.isolation.needs_thread:
             loop.threads.start_main(body, self.isolation.thread_locals)
+
+    def _run_and_compare_locals(self, body: Callable[[], None], context: Context) -> None:
+        """Call `body`, the main thread, and set `changed_locals`. It runs in `context`."""
+        known = self.isolation.thread_locals
+        first = sandboxed(None, local_values, known)
+        body()
+        last = sandboxed(None, local_values, known)
+        for local, before, after in zip(known, first, last, strict=True):
+            if differ((*before, *before.values()), (*after, *after.values())):
+                self.changed_locals.append(local)
+        outer = self.isolation.context
+        for variable, value in context.items():
+            if variable not in outer or outer[variable] is not value:
+                self.changed_locals.append(variable)
 
     def _run(self, fires: bool, arrives: bool, cancels: bool) -> None:
         loop = self.loop

@@ -13,7 +13,7 @@ import sqlite3
 import sys
 import threading
 from builtins import id
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
@@ -278,25 +278,28 @@ class Isolation:
             found[place] = (*space, *space.values())
         return found
 
-    def has_changed_copies(self, start: Changed) -> bool:
-        """Return whether the run that began with `start` may have changed one of its copies.
+    def changed_copies(self, start: Changed) -> Iterator[Any]:
+        """Yield the originals whose copies the run that began with `start` may have changed.
 
-        Counters are left out, because `advance_counters` can repeat that, and so are the caches of
-        libraries.
+        The caches of libraries are left out.
         """
-        if self._originals.ids:
-            return True
+        if used := self._originals.used(start.copies):
+            yield from (each for each in self.reachable.objects if id(each) in used)
         names = self.reachable.names
         for key, original in self._copied.items():
-            copy = start.copies[key]
-            if type(original) is count or self._is_library_cache(original):
+            copy = start.copies.get(key)
+            if copy is None or self._is_library_cache(original):
                 continue
-            if type(original) is CACHED:
-                if _results_in(copy) != _results_in(original):
-                    return True
-            elif key not in self._marks or _has_changed(copy, self._marks[key][1], names):
-                return True
-        return False
+            if type(original) is count:
+                is_changed = repr(copy) != repr(original)
+            elif type(original) is CACHED:
+                is_changed = _results_in(copy) != _results_in(original)
+            elif key in self._marks:
+                is_changed = _has_changed(copy, self._marks[key][1], names)
+            else:
+                is_changed = True
+            if is_changed:
+                yield original
 
     def advance_counters(self, start: Changed) -> None:
         """Advance each `itertools.count` to its copy in the run that began with `start`."""
@@ -307,11 +310,6 @@ class Isolation:
     def changed(self) -> dict[Place, Held]:
         """Return the mutable locations that differ from their initial values, with their values."""
         return self._scanner.changed()
-
-    @property
-    def ever_changed(self) -> set[Place]:
-        """The locations that some run has changed, except those that `fresh` changes."""
-        return self._restored.difference(self._holders, self._modules_with_id)
 
     def swap(self, wanted: Changed) -> Changed:
         """Enter or leave a run: apply the changes `wanted`, and return the previous changes."""
@@ -503,8 +501,8 @@ def _name_of(module: ModuleType) -> str:
     return str(dict_of(module).get("__name__"))
 
 
-def _results_in(cached: Any) -> set[int]:
-    return {id(result) for _, result in cache_entries(cached)}
+def _results_in(cached: Any) -> list[int]:
+    return sorted(id(result) for _, result in cache_entries(cached))
 
 
 def _has_changed(value: Any, mark: Any, names: dict[int, str]) -> bool:

@@ -139,10 +139,11 @@ def _wants_run(definition: Any, function: Any, request: Any) -> bool:
         return False
     results = (earlier.cached_result for earlier in request._fixture_defs.values())
     follows_deferred = any(_is_deferred(result[0]) for result in results if result)
-    return follows_deferred or _may_tear_down(definition, function, request)
+    return follows_deferred or may_tear_down(definition, function, request)
 
 
-def _may_tear_down(definition: Any, function: Any, request: Any) -> bool:
+def may_tear_down(definition: Any, function: Any, request: Any) -> bool:
+    """Return whether the fixture `definition`, declared as `function`, may have a teardown."""
     if inspect.isgeneratorfunction(function) or mentions(function, "addfinalizer"):
         return True
     # If it reads no attribute of its `request`, it passes that to a helper.

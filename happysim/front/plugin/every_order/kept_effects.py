@@ -18,27 +18,25 @@ from collections import Counter, deque
 from collections.abc import Iterable, Iterator
 from contextvars import Context
 from functools import cached_property, partial
-from itertools import chain, count
+from itertools import count
 from pathlib import Path
 from typing import Any
 
-import pytest
-
+from happysim.front.plugin.every_order.kept_caches import can_refill, refill
 from happysim.front.plugin.every_order.kept_files import changed_paths, keep_file
-from happysim.front.plugin.every_order.lost_effects import Lost
 from happysim.programs.clock import EXACTLY
 from happysim.programs.heap.changes import differ
+from happysim.programs.heap.copies import cache_entries
 from happysim.programs.heap.patches import Environment
 from happysim.programs.heap.places import Attributes, Entries, Held, OfThread, Place, Slots
 from happysim.programs.shims.files.overlay import is_below
 from happysim.programs.states.instance import Instance
-from happysim.programs.states.isolation import Changed
-from happysim.sandbox.cpython import ATOMS, base_in_c, dict_of, is_in_c
+from happysim.sandbox.cpython import ATOMS, base_in_c, is_in_c
 from happysim.sandbox.patching import ORIGINALS
 
 # A virtual clock that has advanced by at most this is not ahead of the real one after a search.
 _NO_LEAD_US = 5000
-_STARTED_MOCKS = "_active_patches"
+STARTED_MOCKS = "_active_patches"
 # All runs share these.
 _SHARED = (type, types.ModuleType, types.CodeType, logging.Logger)
 # The classes in C that are hashed by address or not at all, and work outside the run as inside.
@@ -52,12 +50,12 @@ _PORTABLE: tuple[type, ...] = (
 class Effects:
     """The effects of the ended run `instance`, which is swapped out but not closed.
 
-    `start` has the changes with which it began, and `elapsed_us` is the virtual time that it took.
+    `elapsed_us` is the virtual time that it took.
     """
 
-    def __init__(self, instance: Instance, start: Changed, elapsed_us: int) -> None:
+    def __init__(self, instance: Instance, elapsed_us: int) -> None:
         self._instance = instance
-        self._start = start
+        self._start = instance.start
         self._elapsed_us = elapsed_us
         self._isolation = instance.isolation
         self._patches = instance.sandbox.patches.left_behind()
@@ -89,36 +87,24 @@ class Effects:
             place.write(held)
         for place, held in self._patches.items():
             _keep_patch(place, held)
+        for cached in filter(can_refill, self._copied):
+            refill(cached, self._start.copies[id(cached)])
         self._isolation.advance_counters(self._start)
         return True
 
-    def as_lost(self) -> Lost:
-        """Return the effects, which have not been kept, without those that a teardown undoes."""
-        undone = list(self._temporary_patches())
-        patches = []
-        for place, held in self._patches.items():
-            if held and type(held[0]) is Environment:
-                if not any(owner is os.environ for owner, _ in undone):
-                    patches.append("environ")
-            elif type(place.owner) is pytest.MonkeyPatch or place.name == _STARTED_MOCKS:
-                continue
-            elif place.name not in (name for _, name in undone):
-                patches.append(place.name or "logging")  # Only lists of loggers have no name.
-        changes = {}
-        for place, held in self._changes.items():
-            keys = [key for owner, key in undone if _is_in(owner, place)]
-            changes[place] = _with_old_values(place, held, keys) if keys else held
-        changes = {place: held for place, held in changes.items() if differ(held, place.read())}
-        return Lost(changes, patches, self._paths)
+    @cached_property
+    def _copied(self) -> list[Any]:
+        """The objects of which the run has changed its own copy."""
+        return list(self._isolation.changed_copies(self._start))
 
-    def _temporary_patches(self) -> Iterator[tuple[Any, Any]]:
-        """Yield the owner and the key of each patch by `monkeypatch`, or by a started mock."""
-        for place, held in self._patches.items():
-            if type(place.owner) is pytest.MonkeyPatch:
-                yield from ((owner, key) for owner, key, _ in chain(*held))
-            elif place.name == _STARTED_MOCKS:
-                started = (each for each in chain(*held) if hasattr(each, "attribute"))
-                yield from ((getattr(each, "target", None), each.attribute) for each in started)
+    def _cache_entries(self) -> list[Any]:
+        """Return the keys and results that the run has added to caches."""
+        added = []
+        for cached in filter(can_refill, self._copied):
+            old = {id(result) for _, result in cache_entries(cached)}
+            for key, result in cache_entries(self._start.copies[id(cached)]):
+                added += [key] if id(result) in old else [key, result]
+        return added
 
     @cached_property
     def _paths(self) -> list[str]:
@@ -142,7 +128,7 @@ class Effects:
         if sandbox.disk is not None and sandbox.disk.open:
             return True
         # The run's list of started mocks lacks those of its fixtures, which could then not stop.
-        if any(place.name == _STARTED_MOCKS and any(place.read()) for place in self._patches):
+        if any(place.name == STARTED_MOCKS and any(place.read()) for place in self._patches):
             return True
         is_ahead = loop.clock.precision == EXACTLY and self._elapsed_us > _NO_LEAD_US
         return (is_ahead or bool(sandbox.identified)) and self._may_store_numbers
@@ -152,7 +138,7 @@ class Effects:
         """Whether the effects may hold a number in some form, such as a time or an `id`."""
         if self._paths or self._patches:
             return True
-        added: list[Any] = []
+        added = self._cache_entries()
         for place, held in self._changes.items():
             old = Counter(map(id, place.read()))
             for value in held:
@@ -184,9 +170,10 @@ class Effects:
     @cached_property
     def _are_objects_portable(self) -> bool:
         """Whether all that the run has stored in older objects works outside the run."""
-        if self._isolation.has_changed_copies(self._start):
+        # `advance_counters` repeats the changes to counters.
+        if not all(type(each) is count or can_refill(each) for each in self._copied):
             return False
-        new: list[Any] = []
+        new = self._cache_entries()
         for place, held in (*self._changes.items(), *self._patches.items()):
             old = set(map(id, place.read()))
             new += [each for each in held if id(each) not in old and type(each) is not Environment]
@@ -208,20 +195,6 @@ def _with_changes(place: Place, before: Held, after: Held) -> Held:
     for name, value in new.items():
         if name not in old or old[name] is not value:
             space[name] = value
-    return (*space, *space.values())
-
-
-def _is_in(owner: Any, place: Place) -> bool:
-    """Return whether `place` has the attributes or the items of `owner`."""
-    has_keys = isinstance(place, Entries | Attributes | Slots)
-    return has_keys and (place.owner is owner or place.owner is dict_of(owner))
-
-
-def _with_old_values(place: Place, held: Held, keys: list[Any]) -> Held:
-    """Return the namespace `held` of `place`, in which `keys` are as they are outside the run."""
-    old = dict(place.pairs(place.read()))
-    space = {key: value for key, value in place.pairs(held) if key in old or key not in keys}
-    space |= {key: old[key] for key in keys if key in old}
     return (*space, *space.values())
 
 

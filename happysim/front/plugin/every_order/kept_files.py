@@ -11,8 +11,25 @@ from happysim.programs.shims.files.overlay import Overlay, read_file, status_of,
 
 
 def changed_paths(overlay: Overlay) -> list[str]:
-    """Return the paths that `overlay` hides, without those of files that have come and gone."""
-    return [path for path in sorted(overlay.owned) if overlay.status(path) or status_of(path)]
+    """Return the paths that `overlay` hides, without those that are as they were."""
+    return [path for path in sorted(overlay.owned) if _differs(overlay.root + path, path)]
+
+
+def _differs(copy: str, real: str) -> bool:
+    mode = _mode_of(copy)
+    if mode != _mode_of(real):
+        return True
+    if stat.S_ISREG(mode):
+        return read_file(copy) != read_file(real)
+    if stat.S_ISLNK(mode):
+        return bool(system.readlink(copy) != system.readlink(real))
+    if not stat.S_ISDIR(mode):
+        return False
+    try:
+        names = {*system.listdir(copy), *system.listdir(real)}
+        return any(_differs(f"{copy}/{name}", f"{real}/{name}") for name in names)
+    except PermissionError:
+        return True
 
 
 def keep_file(copy: str, real: str) -> None:

@@ -14,7 +14,6 @@ import pytest
 
 from happysim.front.plugin.every_order.ignored_errors import warn_of_unclosed_loop
 from happysim.front.plugin.every_order.kept_effects import Effects
-from happysim.front.plugin.every_order.lost_effects import Lost
 from happysim.programs.errors import StartAgain
 from happysim.programs.schedulers.runs.random_run import RandomRun
 from happysim.programs.shims.files.disk_image import first_disk
@@ -47,8 +46,8 @@ class _LikeliestRun(RandomRun):
             self._enter(None)
 
 
-def run_and_keep(item: pytest.Function, isolation: Isolation, seconds: float | None) -> Lost | None:
-    """Run the test `item`, whose globals are in `isolation`. Keep its effects, or return them.
+def run_and_keep(item: pytest.Function, isolation: Isolation, seconds: float | None) -> bool:
+    """Run the test `item`, whose globals are in `isolation`. Return if its effects are kept.
 
     Raises the test's exception, which a sample may have missed, or `OutOfBudget` after `seconds`.
     """
@@ -60,10 +59,9 @@ def run_and_keep(item: pytest.Function, isolation: Isolation, seconds: float | N
         # A real process may write there, and the run's copy would undo that.
         is_folder_same = not folder or first_disk(folder) == files
         is_kept = is_folder_same and effects.keep(factory and factory._basetemp)
-        lost = None if is_kept else effects.as_lost()
     if leaks_loop:
         warn_of_unclosed_loop(item.config)
-    return lost
+    return is_kept
 
 
 @contextmanager
@@ -74,7 +72,6 @@ def _ended_run(
     seed = 1 + crc32(item.nodeid.encode())
     while True:
         instance = Instance(isolation, TURNS_MAX)
-        start = instance.changed
         run = _LikeliestRun(instance, seed)
         try:
             with Watchdog(seconds, None), interruptible():
@@ -85,7 +82,7 @@ def _ended_run(
             error.add_note("in the test's last run, which has short delays and saves no trace")
             raise
         else:
-            yield Effects(instance, start, run.now)
+            yield Effects(instance, run.now)
             return
         finally:
             run.close()

@@ -1,136 +1,268 @@
-"""Names what a marked test has changed for later code, if its effects could not be kept.
+"""Collects what the runs of a marked test leave behind, for the case that it cannot be kept.
 
-Under plain pytest, later tests and the teardowns of wider fixtures see those changes. Without them
-they may pass wrongly. So the test is only a sample, and a teardown that runs a check is a doubt.
+Under plain pytest, later tests and the teardowns of wider fixtures see those changes.
+`missed_effects.py` gives a doubt to each that can reach one.
 """
 
 from __future__ import annotations
 
 import gc
+import logging
 import os
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack
-from functools import partial
-from types import FrameType, FunctionType, ModuleType
+import sys
+import warnings
+from collections.abc import Callable, Iterator, Mapping
+from functools import cached_property
+from itertools import chain
+from types import FunctionType, ModuleType
 from typing import Any, NamedTuple
 
 import pytest
 
-from happysim.front.plugin.every_order import order_options
-from happysim.front.plugin.every_order.async_fixtures import (
-    SetUpInEachRun,
-    declared_function,
-    has_check,
-)
-from happysim.front.reporting.rows import doubt_lines
-from happysim.model.note import Note
-from happysim.programs.heap.places import Held, Place
+from happysim.front.plugin.every_order.async_fixtures import SetUpInEachRun, declared_function
+from happysim.front.plugin.every_order.kept_effects import STARTED_MOCKS
+from happysim.front.plugin.every_order.kept_files import changed_paths
+from happysim.front.plugin.every_order.reach import Reach, is_of_pytest
+from happysim.programs.heap.changes import differ
+from happysim.programs.heap.isolated_modules import is_isolated
+from happysim.programs.heap.patches import Environment
+from happysim.programs.heap.places import Attributes, Entries, Held, Items, OfThread, Place, Slots
+from happysim.programs.shims.files.overlay import is_below
+from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Isolation
-from happysim.sandbox.cpython import ATOMS, dict_of, profiling
-from happysim.sandbox.ownership import Owner, is_installed
+from happysim.sandbox.cpython import ATOMS, dict_of
+from happysim.sandbox.ownership import Owner
 
-# pytest adds this global to test modules and to `conftest.py`, when it rewrites their assertions.
-_OF_REWRITTEN = "@pytest_ar"
+_ABSENT = object()
+_SCOPES = {"class": pytest.Class, "module": pytest.Module}
 
 
-class Lost(NamedTuple):
-    """The effects of a test that are not kept.
+class Loss(NamedTuple):
+    """A lost change to what the user knows as `name`.
 
-    `changes` has the content with which a run has left each location, or None if that is unknown.
-    `patches` names the attributes of libraries that it has set, and `paths` are its files.
+    `is_missed` says whether a test, whose code has the given `Reach`, could have seen it.
     """
 
-    changes: Mapping[Place, Held | None]
-    patches: Sequence[str] = ()
-    paths: Sequence[str] = ()
+    name: str
+    is_missed: Callable[[pytest.Item, Reach], bool]
 
 
-def lasting_names(item: pytest.Function, isolation: Isolation, lost: Lost) -> tuple[str, ...]:
-    """Return the globals, wider fixtures and the like that hold the `lost` effects of `item`."""
-    names = set(lost.patches)
-    own_folder = item.funcargs.get("tmp_path")
-    if not all(own_folder and path.startswith(f"{own_folder}{os.sep}") for path in lost.paths):
-        names.add("files")
+class LeftBehind:
+    """The places that any ended run of the test `item` has left changed. It holds no new value."""
 
-    fixtures = {}
-    for name, definition in item._request._fixture_defs.items():
-        if definition.scope != "function" and definition.cached_result is not None:
-            fixtures[name] = definition.cached_result[0]
-    # Each run has its own value of these, which no later test gets.
-    for name, value in fixtures.items():
-        if type(value) is SetUpInEachRun and _is_users(value.function, isolation):
-            names.add(name)
+    def __init__(self, item: pytest.Function) -> None:
+        self._item = item
+        self._isolation: Isolation | None = None
+        # By `id`: the objects whose content differs.
+        self._objects: dict[int, Any] = {}
+        self._locals: dict[int, Any] = {}
+        # The namespace of each global that differs, by its `id` and the name of the global.
+        self._variables: dict[tuple[int, str], Mapping[str, Any]] = {}
+        # The names of what any code may depend on without naming it, such as the environment.
+        self._shared: set[str] = set()
+        self._temporary_paths: set[str] = set()
 
-    functions = (each for each in isolation.reachable.functions if _is_users(each, isolation))
-    spaces = {id(function.__globals__): function.__globals__ for function in functions}
-    changed = set()
-    for place, held in lost.changes.items():
-        if id(place.owner) not in spaces:
-            changed.add(id(place.owner))
-        elif held is None:
-            names.add(place.name)
+    def add(self, run: Instance) -> None:
+        """Add the changes of `run`, which has just ended and is swapped in."""
+        isolation = self._isolation = run.isolation
+        patches = run.sandbox.patches.in_effect()
+        undone = list(self._undone_by_teardown(patches))
+        for place, held in isolation.changed().items():
+            before = run.start.get(place, place.first)
+            if differ(before, held):
+                self._add_place(place, before, held, undone)
+        self._objects.update((id(each), each) for each in isolation.changed_copies(run.start))
+        self._locals.update((id(each), each) for each in run.changed_locals)
+        self._shared.update(self._lasting_patches(patches, undone, isolation))
+        if run.sandbox.disk is not None:
+            for path in changed_paths(run.sandbox.disk.overlay):
+                self._add_path(path, run.sandbox.temporary_names)
+
+    def _add_place(self, place: Place, before: Held, after: Held, undone: list[Any]) -> None:
+        owner = place.owner
+        if not isinstance(place, Entries | Attributes | Slots):
+            self._objects[id(owner)] = owner
+            return
+        patched = [key for each, key in undone if each is owner or dict_of(each) is owner]
+        keys = [key for key in _changed_keys(place, before, after) if key not in patched]
+        is_reordered = not place.is_namespace and not patched
+        if type(place) is Entries and place.is_namespace:
+            self._variables.update(((id(owner), key), owner) for key in keys)
+        elif keys or is_reordered:
+            changed = self._locals if type(place) is OfThread else self._objects
+            changed[id(owner)] = owner
+
+    def _add_path(self, path: str, random_names: list[str]) -> None:
+        own = self._item.funcargs.get("tmp_path")
+        # Later code can learn such a name only from an object, whose change is then lost too.
+        if any(name in path for name in random_names) or (own and is_below(path, str(own))):
+            return
+        if self._base_folder and is_below(path, self._base_folder):
+            self._temporary_paths.add(path)
         else:
-            names.update(name.rpartition(".")[2] for name, _ in place.changes(held))
-    if changed:
-        named = [pair for space in spaces.values() for pair in space.items() if pair[0][:2] != "__"]
-        roots = [*fixtures.items(), *named]
-        names.update(name for name, value in _held_by(roots, isolation) if id(value) in changed)
-    return tuple(sorted(names))
+            self._shared.add("files")
+
+    @property
+    def _base_folder(self) -> str:
+        """The folder of all temporary folders of pytest, or "" if there is none yet."""
+        factory = getattr(self._item.config, "_tmp_path_factory", None)
+        return str(getattr(factory, "_basetemp", None) or "")
+
+    def _undone_by_teardown(self, patches: dict[Place, Held]) -> Iterator[tuple[Any, Any]]:
+        """Yield the owner and the key of each patch that a fixture outside the runs undoes."""
+        for place, held in patches.items():
+            if type(place.owner) is pytest.MonkeyPatch:
+                yield from ((owner, key) for owner, key, _ in chain(*held))
+        if any(_started_mocks(patches)) and self._stops_mocks:
+            yield from _started_mocks(patches)
+
+    @cached_property
+    def _stops_mocks(self) -> bool:
+        """Whether a fixture outside the runs may stop mocks after the test, as `mocker` does."""
+        roots = []
+        for definition in self._item._request._fixture_defs.values():
+            value = (definition.cached_result or [None])[0]
+            if definition.scope == "function" and type(value) is not SetUpInEachRun:
+                roots.append(declared_function(definition))
+        return not Reach(roots).words.isdisjoint({"stop", "stopall"})
+
+    def _lasting_patches(
+        self, patches: dict[Place, Held], undone: list[Any], isolation: Isolation
+    ) -> Iterator[str]:
+        """Yield a name for each of `patches` that the test has made, and not pytest or a shim."""
+        made = [*isolation.reachable.assigned, *_started_mocks(patches)]
+        known = isolation.reachable.names  # Their changes are among those of the places.
+        for place, held in patches.items():
+            owner = place.owner
+            if any(each is owner and key == place.name for each, key in undone):
+                continue
+            if held and type(held[0]) is Environment:
+                patched = {os.fsencode(key) for each, key in undone if each is os.environ}
+                changed, deleted = held[0].parts()
+                if {*dict(changed), *deleted} - patched:
+                    yield "environ"
+            elif any(each is owner and key == place.name for each, key in made):
+                if id(owner) not in known and id(dict_of(owner)) not in known:
+                    yield place.name
+            elif isinstance(owner, logging.Logger):
+                if "caplog" not in self._item.funcargs:  # Its teardown restores the levels.
+                    yield "logging"
+            elif type(place) is Items and owner is not warnings.filters:
+                yield "logging"
+
+    def losses(self, is_kept: bool) -> list[Loss]:
+        """Return the changes that outlive the test. `is_kept`: those of one run were made real."""
+        # The thread of a run has ended, and its last values with it.
+        if is_kept:
+            return list(self._of_objects(self._locals))
+        found = [*self._of_fixtures(), *self._of_objects(self._objects | self._locals)]
+        found += (_of_variable(space, name) for (_, name), space in self._variables.items())
+        found += (Loss(name, lambda item, reach: True) for name in self._shared)
+        found += (_of_path(path, self._base_folder) for path in self._temporary_paths)
+        return sorted(found, key=lambda loss: loss.name)
+
+    def _wider_values(self) -> Iterator[tuple[str, Any, Any]]:
+        for name, definition in self._item._request._fixture_defs.items():
+            if definition.scope != "function" and definition.cached_result is not None:
+                yield name, definition, definition.cached_result[0]
+
+    def _of_fixtures(self) -> Iterator[Loss]:
+        """Yield the wider fixtures of which each run has its own value."""
+        for name, definition, value in self._wider_values():
+            if type(value) is SetUpInEachRun and self._is_users(value.function.__module__):
+                scope = self._item.getparent(_SCOPES.get(definition.scope, pytest.Session))
+                yield _of_fixture(name, scope or self._item)
+
+    def _of_objects(self, changed: dict[int, Any]) -> Iterator[Loss]:
+        """Yield those of the `changed` objects that a wider fixture or a global holds."""
+        if not changed or self._isolation is None:
+            return
+        places = self._isolation.reachable.places
+        spaces = [each.owner for each in places if type(each) is Entries and each.is_namespace]
+        own = [(name, value) for name, _, value in self._wider_values()]
+        own += _globals_in([each for each in spaces if self._is_users(each.get("__name__"))])
+        if self._item.cls is not None:
+            own.append((self._item.cls.__name__, self._item.cls))
+        others = _globals_in(spaces)
+        others += ((each.name, each.owner) for each in places if _is_global_of_library(each))
+        left = dict(changed)
+        seen: set[int] = set()
+        for name, value in chain(_held_by(own, seen), _held_by(others, seen)):
+            if left.pop(id(value), None) is not None:
+                yield _of_object(name, value)
+            if not left:
+                return
+
+    def _is_users(self, module: object) -> bool:
+        isolation = self._isolation
+        return isolation is not None and isolation.config.ownership.of_module(module) is Owner.USER
 
 
-def _is_users(definition: Any, isolation: Isolation) -> bool:
-    module = getattr(definition, "__module__", "")
-    return isolation.config.ownership.of_module(module) is Owner.USER
+def _of_object(name: str, value: Any) -> Loss:
+    return Loss(name, lambda item, reach: id(value) in reach.objects)
 
 
-def _held_by(roots: list[tuple[str, Any]], isolation: Isolation) -> Iterator[tuple[str, Any]]:
+def _of_variable(space: Mapping[str, Any], name: str) -> Loss:
+    return Loss(name, lambda item, reach: reach.has_variable(space, name))
+
+
+def _of_fixture(name: str, scope: Any) -> Loss:
+    def is_missed(item: pytest.Item, reach: Reach) -> bool:
+        return name in getattr(item, "fixturenames", ()) and scope in item.listchain()
+
+    return Loss(name, is_missed)
+
+
+def _of_path(path: str, base_folder: str) -> Loss:
+    def is_missed(item: pytest.Item, reach: Reach) -> bool:
+        known = (each for each in reach.paths if is_below(each, base_folder))
+        return any(is_below(path, each) or is_below(each, path) for each in known)
+
+    return Loss("files", is_missed)
+
+
+def _changed_keys(place: Place, before: Held, after: Held) -> Iterator[Any]:
+    """Yield the keys whose values differ, without Python's own, such as `__warningregistry__`."""
+    old = dict(place.pairs(before))
+    new = dict(place.pairs(after))
+    for key in old | new:
+        value = new.get(key, _ABSENT)
+        is_of_python = place.is_namespace and str(key).startswith("__") and not callable(value)
+        if not is_of_python and differ((old.get(key, _ABSENT),), (value,)):
+            yield key
+
+
+def _started_mocks(patches: dict[Place, Held]) -> Iterator[tuple[Any, str]]:
+    """Yield the owner and the name of each attribute that a started `mock.patch` has replaced."""
+    for place, held in patches.items():
+        if place.name == STARTED_MOCKS:
+            started = (each for each in chain(*held) if hasattr(each, "attribute"))
+            yield from ((getattr(each, "target", None), each.attribute) for each in started)
+
+
+def _globals_in(spaces: list[dict[str, Any]]) -> list[tuple[str, Any]]:
+    return [pair for space in spaces for pair in space.items() if not pair[0].startswith("__")]
+
+
+def _is_global_of_library(place: Place) -> bool:
+    """Return whether `place` is a container such as `sys.path`."""
+    module, _, name = place.name.rpartition(".")
+    return module in sys.modules and dict_of(sys.modules[module]).get(name) is place.owner
+
+
+def _held_by(roots: list[tuple[str, Any]], seen: set[int]) -> Iterator[tuple[str, Any]]:
     """Yield each object that the named `roots` hold, with the name of the nearest root."""
-    seen = set()
     waiting = list(roots)
     for name, value in waiting:
         kind = type(value)
-        if kind in ATOMS or id(value) in seen or issubclass(kind, ModuleType):
+        if kind in ATOMS or id(value) in seen or issubclass(kind, ModuleType) or is_of_pytest(kind):
             continue
         seen.add(id(value))
-        # pytest leads to the fixtures with the scope of a function.
-        if str(kind.__module__).startswith(("_pytest.", "happysim.front.")):
-            continue
         yield name, value
         if kind is FunctionType:
             parts = [value.__closure__, value.__defaults__, value.__kwdefaults__, vars(value)]
         elif issubclass(kind, type):
-            parts = [*dict_of(value).values()] if _is_users(value, isolation) else []
+            parts = [*dict_of(value).values()] if is_isolated(value.__module__) else []
         else:
             parts = gc.get_referents(value)
         waiting += ((name, part) for part in parts)
-
-
-def watch_teardown(definition: Any, doubt: Note) -> None:
-    """Fail the teardown of the fixture `definition` with `doubt`, if it runs a check.
-
-    A check is a function of the tests, and not of the code under test, that can assert or raise.
-    """
-    if any(getattr(each, "func", None) is _stop_watching for each in definition._finalizers):
-        return
-    space = getattr(declared_function(definition), "__globals__", None)
-    checks: list[str] = []
-    watching = ExitStack()
-
-    def on_event(frame: FrameType, event: str, argument: object) -> None:
-        is_of_tests = frame.f_globals is space or _OF_REWRITTEN in frame.f_globals
-        # pytest also rewrites the assertions of its plugins.
-        if event != "call" or not is_of_tests or is_installed(frame.f_code.co_filename):
-            return
-        if has_check(frame.f_code):
-            checks.append(frame.f_code.co_name)
-
-    # pytest calls them from last to first.
-    definition._finalizers.insert(0, partial(_stop_watching, watching, checks, doubt))
-    definition._finalizers.append(partial(watching.enter_context, profiling(on_event)))
-
-
-def _stop_watching(watching: ExitStack, checks: list[str], doubt: Note) -> None:
-    watching.close()
-    if checks:
-        lines = doubt_lines(doubt, order_options.allows_line(is_marked=True))
-        pytest.fail("\n".join(lines), pytrace=False)

@@ -34,7 +34,12 @@ from happysim.front.plugin.every_order.inside_runs import (
     main_of,
     run_case,
 )
-from happysim.front.plugin.every_order.lost_effects import watch_teardown
+from happysim.front.plugin.every_order.lost_effects import Loss
+from happysim.front.plugin.every_order.missed_effects import (
+    doubt_of,
+    report_losses,
+    teardowns_that_miss,
+)
 from happysim.front.plugin.every_order.replay_host import ReplayHost, host_of
 from happysim.front.plugin.every_order.search import CheckedTest, DiffersFromStock, Search
 from happysim.front.plugin.every_order.summary import Extent, Result, conclude
@@ -43,10 +48,11 @@ from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.policy_options import policy_text
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.rows import doubt_lines
-from happysim.model.note import answer_with, answered, doubt, unexplored
+from happysim.model.note import Note, answered, doubt, unexplored
 from happysim.programs.errors import ProgramError
 from happysim.search.stages.option_notes import ignored
 
+_SKIPS = (pytest.skip.Exception, pytest.xfail.Exception)
 _UNSUPPORTED = (ProgramError, DeterminismError, NotReproduced)
 # Each example of a Hypothesis test gets the state budget of `--every-order` divided by this.
 _SHARE_OF_EXAMPLE = 10
@@ -97,54 +103,54 @@ def check_test(item: pytest.Function) -> None:
 
 def _check(test: CheckedTest) -> Result:
     """Check `test`. If it is marked and passes, keep the effects of one run if possible."""
-    if _has_examples(test.item):
-        result = _check_examples(test)
-    else:
-        result = _call(test, {}, partial(Search.result, keeps_effects=test.is_marked))
-    is_all_seen = result.has_kept_effects and result.extent is Extent.ONE_SCHEDULE
-    if is_all_seen or not test.is_marked or result.extent is Extent.UNKNOWN:
+    try:
+        if _has_examples(test.item):
+            result = _check_examples(test)
+        else:
+            result = _call(test, {}, partial(Search.result, keeps_effects=test.is_marked))
+    except BaseException as error:
+        # After another failure the session is red anyway.
+        if test.is_marked and (isinstance(error, _SKIPS) or test.item.get_closest_marker("xfail")):
+            report_losses(test.item, _open_losses(test, is_kept=False)[0])
+        raise
+    if not test.is_marked or result.extent is Extent.UNKNOWN:
         return result
-    return _with_lost_effects(test, _with_teardown_doubts(test, result))
-
-
-def _with_lost_effects(test: CheckedTest, result: Result) -> Result:
-    """Return `result` as a sample, if later code misses effects of `test` that are not accepted."""
-    if result.extent is Extent.UNKNOWN:
-        return result
-    notes = []
-    for name in result.lost:
-        text = f"its changes to `{name}` are not kept, so later tests and teardowns miss them"
-        note = doubt(unexplored(text), "undo them in the test", waiver=f"state:{name}", place=MARK)
-        notes.append(answered(note, test.options.get("allows") or ()))
-    accepted = (note for note in notes if not note.waiver)
-    result = result._replace(notes=(*result.notes, *accepted))
-    first = next((note for note in notes if note.waiver), None)
-    if first is None:
-        return result
-    answer = answer_with(first, order_options.allows_line(is_marked=True))
-    reason = "\n".join(filter(None, [result.reason, first.text, answer]))
-    return result._replace(extent=Extent.SAMPLED, reason=reason, headline="")
-
-
-def _with_teardown_doubts(test: CheckedTest, result: Result) -> Result:
-    """Return `result` with a doubt for each wider fixture whose check misses a run of `test`."""
-    notes = []
-    for name, definition in wider_fixtures(test.item).items():
-        function = declared_function(definition)
-        checks_itself = inspect.isgeneratorfunction(function) and has_check(function.__code__)
-        missed = "this test" if checks_itself else test.item.name
-        text = f"the check in the teardown of the fixture `{name}` misses effects of {missed}"
-        answer = "move that check to a fixture with the scope of a function"
-        note = doubt(unexplored(text), answer, waiver=f"teardown:{name}", place=MARK)
-        note = answered(note, test.options.get("allows") or ())
-        if checks_itself:
-            notes.append(note)
-        elif result.lost and note.waiver:
-            watch_teardown(definition, note)
+    losses, accepted = _open_losses(test, result.has_kept_effects)
+    report_losses(test.item, losses)
+    notes = [*accepted, *_teardown_doubts(test, result, losses)]
     line = order_options.allows_line(is_marked=True)
     if lines := [text for note in notes if note.waiver for text in doubt_lines(note, line)]:
         return Result(Extent.UNKNOWN, "\n".join(lines))
     return result._replace(notes=(*result.notes, *notes))
+
+
+def _open_losses(test: CheckedTest, is_kept: bool) -> tuple[list[Loss], list[Note]]:
+    """Return the lost changes of `test` that it does not accept, and notes on the others."""
+    losses = test.left_behind.losses(is_kept)
+    allows = test.options.get("allows") or ()
+    notes = {loss.name: answered(doubt_of(loss.name), allows) for loss in losses}
+    accepted = [note for note in notes.values() if not note.waiver]
+    return [loss for loss in losses if notes[loss.name].waiver], accepted
+
+
+def _teardown_doubts(test: CheckedTest, result: Result, losses: list[Loss]) -> list[Note]:
+    """Return a doubt for each teardown of a wider scope that misses effects of `test`."""
+    texts = {}
+    for name, loss in teardowns_that_miss(test.item, losses):
+        texts[name] = f"the teardown of `{name}` misses the changes of this test to `{loss.name}`"
+    is_all_seen = result.has_kept_effects and result.extent is Extent.ONE_SCHEDULE
+    for name, definition in wider_fixtures(test.item).items():
+        function = declared_function(definition)
+        checks_itself = inspect.isgeneratorfunction(function) and has_check(function.__code__)
+        if checks_itself and not is_all_seen:
+            check = f"the check in the teardown of the fixture `{name}`"
+            texts[name] = f"{check} misses effects of this test"
+    notes = []
+    for name, text in texts.items():
+        answer = "move that to a fixture with the scope of a function"
+        note = doubt(unexplored(text), answer, waiver=f"teardown:{name}", place=MARK)
+        notes.append(answered(note, test.options.get("allows") or ()))
+    return notes
 
 
 def _replay(test: CheckedTest, host: ReplayHost) -> None:
@@ -219,7 +225,7 @@ def _check_examples(test: CheckedTest) -> Result:
             elif not rejected:
                 with hypothesis_example.shared_with_runs():
                     begin_run = hypothesis_example.begin_run
-                    results.append(_call(test, example, _search_example, inner, begin_run))
+                    results.append(_call(test, example, Search.result, inner, begin_run))
                 if RETURNED in results[-1].notes:
                     return "a value"  # A health check of Hypothesis fails the test for that.
         except HappysimError as error:  # Hypothesis would shrink it as a failure of the test.
@@ -237,11 +243,6 @@ def _check_examples(test: CheckedTest) -> Result:
     if rejected:
         raise rejected[0]
     return Result.of_all(results)
-
-
-def _search_example(search: Search) -> Result:
-    result = search.result()
-    return result._replace(lost=search.lost_in_search()) if search.test.is_marked else result
 
 
 def _call(

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -18,7 +19,7 @@ from happysim.front.plugin.every_order.async_fixtures import repeats_fixtures
 from happysim.front.plugin.every_order.failures import Failure
 from happysim.front.plugin.every_order.inside_runs import ENDED, REJECTED, RETURNED, finds_no_server
 from happysim.front.plugin.every_order.last_run import run_and_keep
-from happysim.front.plugin.every_order.lost_effects import Lost, lasting_names
+from happysim.front.plugin.every_order.lost_effects import LeftBehind
 from happysim.front.plugin.every_order.schedules import always_fails, has_one_schedule
 from happysim.front.plugin.every_order.stock_asyncio import passes_on_stock
 from happysim.front.plugin.every_order.summary import Extent, Result, record
@@ -77,6 +78,10 @@ class CheckedTest:
     is_marked: bool
     _began: float = field(default_factory=time.perf_counter)
 
+    @cached_property
+    def left_behind(self) -> LeftBehind:
+        return LeftBehind(self.item)
+
     @property
     def seconds_left(self) -> Any:
         seconds = self.options.get("seconds")
@@ -117,7 +122,8 @@ class Search:
         # Built once, so that every run and the counterexample start at the same clock time.
         made = program(item.originalname, main, **own)
         line = order_options.allows_line(test.is_marked)
-        config = replace(made.happysim_config, allows_line=line, is_test=True)
+        on_end = test.left_behind.add if test.is_marked else None
+        config = replace(made.happysim_config, allows_line=line, is_test=True, on_end=on_end)
         vars(made)["happysim_config"] = config
         programs = self.programs = made, *real_servers.servers_of(options)
         self.has_faults = bool(world.get("faults") or own.get("cancels") or own.get("cuts"))
@@ -195,16 +201,9 @@ class Search:
         is_bounded = any(self.options.get(name) for name in ("within", "assuming", "max_depth"))
         if not (len(self.programs) > 1 or is_bounded or repeats_fixtures(self.item)):
             with suppress(OutOfBudget):
-                lost = run_and_keep(self.item, self._isolation, self.test.seconds_left)
-                if lost is None:
-                    return result._replace(has_kept_effects=True)
-                return result._replace(lost=lasting_names(self.item, self._isolation, lost))
-        return result._replace(lost=self.lost_in_search())
-
-    def lost_in_search(self) -> tuple[str, ...]:
-        """Return the names of what outlives the test, and was changed by a run of the search."""
-        changes = dict.fromkeys(self._isolation.ever_changed)
-        return lasting_names(self.item, self._isolation, Lost(changes))
+                is_kept = run_and_keep(self.item, self._isolation, self.test.seconds_left)
+                return result._replace(has_kept_effects=is_kept)
+        return result
 
     @property
     def _isolation(self) -> Isolation:

@@ -50,8 +50,7 @@ _OUTCOMES = {
 class Result(NamedTuple):
     """The result of an `every_order` test: how thoroughly it was checked (`extent`), and why.
 
-    `headline`, if set, is printed instead of `extent`. `lost` names the objects that outlive the
-    test, and lack its changes.
+    `headline`, if set, is printed instead of `extent`.
     """
 
     extent: Extent
@@ -59,7 +58,6 @@ class Result(NamedTuple):
     notes: tuple[Note, ...] = ()
     headline: str = ""
     has_kept_effects: bool = False
-    lost: tuple[str, ...] = ()
 
     @classmethod
     def of_all(cls, results: Sequence[Result]) -> Result:
@@ -68,8 +66,7 @@ class Result(NamedTuple):
             return cls(Extent.UNSUPPORTED, "Hypothesis has generated no example")
         weakest = max(results, key=lambda each: [*Extent].index(each.extent))
         notes = dict.fromkeys(note for result in results for note in result.notes)
-        lost = {name for result in results for name in result.lost}
-        return weakest._replace(notes=tuple(notes), lost=tuple(sorted(lost)))
+        return weakest._replace(notes=tuple(notes))
 
 
 def conclude(item: pytest.Item, result: Result, is_marked: bool) -> None:

@@ -111,7 +111,9 @@ def temporary_names(sandbox: ProgramSandbox, real: Any) -> Iterator[str]:
 class _Names(Iterator[str]):
     def __next__(self) -> str:
         sandbox: Any = here.sandbox
-        return str(sandbox.entropy(4).hex())
+        name: str = sandbox.entropy(4).hex()
+        sandbox.temporary_names.append(name)
+        return name
 
 
 def temporary_folder(sandbox: ProgramSandbox, real: Any, *args: Any) -> Any:

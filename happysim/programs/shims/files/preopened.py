@@ -50,6 +50,20 @@ class Preopened:
             made[id(method)] = MethodType(getattr(type(owner), method.__name__), owner)
         return made
 
+    def used(self, copies: dict[int, Any]) -> set[int]:
+        """Return those of `ids` whose `copies` a run has used, and so may have changed."""
+        return {key for key in self.ids if key in copies and _is_used(copies[key])}
+
+
+def _is_used(copy: Any) -> bool:
+    if type(copy) is MethodType:
+        return _is_used(copy.__self__)
+    if issubclass(type(copy), sqlite3.Cursor):
+        return _is_used(copy.connection)
+    if issubclass(type(copy), sqlite3.Connection):
+        return copy._opener is None or bool(copy._session.is_closed)
+    return type(copy) not in _UNOPENED.values()
+
 
 class _File:
     """The file object `real`, which was open before the run. `path` is empty if it has no name.

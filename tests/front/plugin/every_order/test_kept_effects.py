@@ -163,16 +163,15 @@ class TestLostForFinalizer:
         by_finalizer.append(time.time())
 
 @pytest.fixture(scope="class")
-def unchecked():
-    leaks = []
-    verify(leaks)
+def by_accident():
+    leaks = [1]
     yield leaks
-    leaks.clear()
+    leaks.pop()
 
-class TestUnchecked:
-    def test_passed_no_check_misses_it(self, unchecked):
-        time.sleep(0.01)
-        unchecked.append(time.time())
+class TestLostForCleanup:
+    def test_failed_cleanup_misses_a_thread(self, by_accident):
+        threading.Thread(target=threading.Event().wait, daemon=True).start()
+        by_accident.pop()
 
 class TestCleansUp:
     def test_passed_opens_two(self, by_helper):
@@ -190,7 +189,7 @@ class TestCleansUp:
 """
 
 POLLUTION = """
-import dataclasses, datetime, itertools, time
+import dataclasses, datetime, functools, itertools, time
 
 @dataclasses.dataclass
 class User:
@@ -232,6 +231,36 @@ def test_passed_adds_a_name_in_time():
 
 def test_failed_expects_no_name():
     assert not NAMES
+
+def make_loader(calls):
+    @functools.lru_cache(maxsize=2)
+    def load(name, *, mode="r"):
+        calls.append(name)
+        return [name]
+    return load
+
+LOADS = []
+load = make_loader(LOADS)
+settings_of = functools.cache(lambda: {"debug": False})
+
+def test_passed_fills_caches():
+    settings_of()["debug"] = True
+    for name in "abc":
+        load(name, mode="w").append("changed")
+
+def test_failed_expects_fresh_settings():
+    assert not settings_of()["debug"]
+
+def test_passed_cache_has_the_last_entries():
+    assert load("b", mode="w") == ["b", "changed"]
+    assert load("a", mode="w") == ["a"]
+    assert LOADS == ["a", "b", "c", "a"]
+
+def test_passed_clears_a_cache():
+    settings_of.cache_clear()
+
+def test_passed_cache_is_empty():
+    assert not settings_of()["debug"]
 
 def test_passed_sets_a_variable():
     os.environ["KEPT_MODE"] = "test"
@@ -344,11 +373,24 @@ def test_passed_socket_is_made_once(again):
 
 TABLES = {"loops": LOOPS, "teardowns": TEARDOWNS, "pollution": POLLUTION, "innocent": INNOCENT}
 
+# The words that accept the effects which these tables lose.
+ALLOWS = {
+    LOOPS: ["state:LOOPS", "state:cached_loop", "state:LOCAL"],
+    INNOCENT: [
+        "state:STATE",
+        "state:SETTINGS",
+        "state:JOBS",
+        "state:files",
+        "state:seeded",
+    ],
+}
+
 
 @pytest.mark.parametrize("table", TABLES.values(), ids=TABLES)
 def test_the_mark_changes_no_outcome(pytester, table) -> None:
+    mark = f"pytest.mark.every_order(allows={ALLOWS.get(table, [])})"
     with mock.patch.dict(os.environ):
-        marked, _ = run(pytester, table.replace("SLEEP", "60"), "pytest.mark.every_order")
+        marked, _ = run(pytester, table.replace("SLEEP", "60"), mark)
     assert not (pytester.path / "cache").exists()
     with mock.patch.dict(os.environ):
         plain, _ = run(pytester, table.replace("SLEEP", "0.01"), "")
@@ -369,110 +411,3 @@ def test_a_failure_of_the_last_run_fails_the_test(pytester) -> None:
     result = pytester.runpytest("-p", "no:cacheprovider")
     result.assert_outcomes(failed=1)
     result.stdout.fnmatch_lines(["*in the test's last run*"])
-
-
-LOST = """
-import os, socket, threading, time
-from unittest import mock
-import pytest
-from hypothesis import given, settings, strategies as st
-
-USERS = []
-MODE = "real"
-
-@pytest.fixture(scope="module")
-def shared():
-    return {"users": []}
-
-@pytest.fixture
-def own():
-    return []
-
-@pytest.fixture(scope="module")
-async def each_run():
-    return []
-
-def leave_a_thread():
-    threading.Thread(target=threading.Event().wait, daemon=True).start()
-
-pytestmark = pytest.mark.every_order
-
-def test_USERS_in_a_list():
-    USERS.append("ann")
-    leave_a_thread()
-
-def test_MODE_rebound():
-    global MODE
-    MODE = time.sleep(1) or time.time()
-
-def test_shared_fixture(shared):
-    shared["users"].append(socket.socket())
-
-def test_environ_variable():
-    os.environ["LOST_MODE"] = "test"
-    leave_a_thread()
-
-def test_files_elsewhere():
-    open("cache", "w").close()
-
-@settings(database=None, max_examples=2)
-@given(st.booleans())
-def test_USERS_in_an_example(flag):
-    USERS.append(flag)
-
-@pytest.mark.every_order(max_depth=50)
-def test_USERS_within_a_bound():
-    USERS.append("ann")
-
-async def test_each_run(each_run):
-    each_run.append(1)
-
-def test_nothing_outlives_it(own):
-    own.append(USERS)
-    leave_a_thread()
-
-def test_nothing_but_patches(monkeypatch, shared):
-    monkeypatch.setattr(time, "sleep", lambda seconds: None)
-    monkeypatch.setattr(f"{__name__}.MODE", MODE + "?")
-    monkeypatch.setitem(shared, "users", None)
-    monkeypatch.setenv("LOST_MODE", "test")
-
-@pytest.fixture(scope="module")
-def stops():
-    yield
-    mock.patch.stopall()
-
-def test_nothing_but_mocks(stops):
-    mock.patch("time.sleep").start()
-    mock.patch(f"{__name__}.MODE", MODE + "?").start()
-
-def test_nothing_is_left():
-    USERS.append("ann")
-    leave_a_thread()
-    USERS.pop()
-
-@settings(database=None, max_examples=2)
-@given(st.booleans())
-def test_nothing_in_an_example(flag):
-    assert [flag, id(USERS)] != USERS
-
-@pytest.mark.every_order(allows=["state:USERS"])
-def test_nothing_that_is_not_accepted():
-    USERS.append("ann")
-    leave_a_thread()
-"""
-
-
-def test_a_test_whose_lasting_effects_are_lost_is_a_sample_that_names_them(pytester) -> None:
-    pytester.makepyfile(LOST)
-    passed, _, failed = pytester.inline_run("-p", "no:cacheprovider").listoutcomes()
-    assert not failed
-    assert len(passed) == LOST.count("def test_")
-    for report in passed:
-        name = report.head_line.split("_")[1]
-        said = dict(report.user_properties)
-        if name == "nothing":
-            assert said["every_order"] != "sampled", said
-        else:
-            assert said["every_order"] == "sampled", report.head_line
-            assert f"changes to `{name}" in said["every_order_reason"]

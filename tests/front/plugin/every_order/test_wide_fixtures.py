@@ -43,10 +43,6 @@ def race(leaks):
 def test_failed_only_one_schedule_is_seen(asserts):
     race(asserts)
 
-@pytest.mark.every_order
-def test_failed_effects_are_not_kept(raises):
-    raises.append(socket.socket())
-
 @pytest.mark.every_order(allows=["teardown:asserts"])
 def test_passed_accepted(asserts):
     race(asserts)
@@ -59,6 +55,10 @@ def test_passed_all_is_seen(asserts, raises):
 @pytest.mark.every_order
 def test_passed_no_check(cleans):
     race(cleans)
+
+@pytest.mark.every_order
+def test_failed_effects_are_not_kept(raises):
+    raises.append(socket.socket())
 """
 
 

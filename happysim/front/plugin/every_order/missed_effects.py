@@ -1,0 +1,148 @@
+"""Gives a doubt to each test and teardown that can reach a change which a marked test has lost.
+
+Its outcome may differ from that under plain pytest, so it must not pass.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator
+from typing import Any
+
+import pytest
+
+from happysim.front.plugin.every_order import order_options
+from happysim.front.plugin.every_order.async_fixtures import (
+    SetUpInEachRun,
+    declared_function,
+    may_tear_down,
+    wider_fixtures,
+)
+from happysim.front.plugin.every_order.lost_effects import Loss
+from happysim.front.plugin.every_order.reach import Reach
+from happysim.front.plugin.every_order.summary import Extent, Result, record
+from happysim.front.plugin.keys import MARK, ROW
+from happysim.front.reporting.rows import doubt_lines
+from happysim.model.note import Note, doubt, unexplored
+
+_PLUGIN = "happysim_missed_effects"
+# pytest calls these attributes of a class or module after its last test.
+_TEARDOWNS = ("teardown_class", "tearDownClass", "teardown_module", "tearDownModule")
+# A doubt names at most this many tests.
+_NAMED_MAX = 5
+
+
+def doubt_of(name: str, tests: str = "this test") -> Note:
+    """Return the doubt that the changes of `tests` to `name` are lost."""
+    text = f"the changes of {tests} to `{name}` could not be kept for later tests"
+    return doubt(unexplored(text), "undo them there", waiver=f"state:{name}", place=MARK)
+
+
+def teardowns_that_miss(item: pytest.Function, losses: list[Loss]) -> Iterator[tuple[str, Loss]]:
+    """Yield the name of each teardown of a wider scope that can reach one of `losses`, and that."""
+    teardowns = {}
+    for name, definition in wider_fixtures(item).items():
+        function = declared_function(definition)
+        if may_tear_down(definition, function, item._request):
+            teardowns[name] = [function, definition.cached_result[0], *definition._finalizers]
+    for name in _TEARDOWNS:
+        function = getattr(item.cls, name, None) or getattr(item.module, name, None)
+        if function and function.__module__ != "unittest.case":
+            teardowns[name] = [function]
+    for name, roots in teardowns.items() if losses else ():
+        reach = Reach(roots, _other_tests(item))
+        # A session has no fixtures, of which a teardown outside the runs gets no value either.
+        session: Any = item.session
+        yield from [(name, loss) for loss in losses if loss.is_missed(session, reach)][:1]
+
+
+def report_losses(item: pytest.Function, losses: list[Loss]) -> None:
+    """Give a doubt to each test after `item` that can reach one of its `losses`."""
+    plugins = item.config.pluginmanager
+    if losses and not plugins.has_plugin(_PLUGIN):
+        plugins.register(_MissedEffects(), _PLUGIN)
+    for loss in losses:
+        plugin: Any = plugins.get_plugin(_PLUGIN)
+        plugin.losses.append((item, loss))
+
+
+class _MissedEffects:
+    """A plugin of pytest. `losses` has each lost change so far, with the test that has made it."""
+
+    def __init__(self) -> None:
+        self.losses: list[tuple[pytest.Function, Loss]] = []
+        # The test that is running, and the numbers of the losses that it can reach.
+        self._item: pytest.Item | None = None
+        self._missed: set[int] = set()
+
+    def pytest_runtest_setup(self, item: pytest.Item) -> None:
+        """Look at a test that no mark skips, before it or a fixture can drop what it has read."""
+        self._item = item
+        self._missed = set()
+        self._look()
+
+    def _look(self) -> None:
+        item = self._item
+        earlier = {at: loss for at, (test, loss) in enumerate(self.losses) if test is not item}
+        if item is None or hasattr(item, "prop") or earlier.keys() <= self._missed:
+            return
+        if roots := _roots_of(item):
+            reach = Reach(roots, _other_tests(item))
+            self._missed.update(at for at, loss in earlier.items() if loss.is_missed(item, reach))
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_makereport(
+        self, item: pytest.Item, call: pytest.CallInfo[Any]
+    ) -> Generator[None, Any, Any]:
+        """Fail a test with its doubts. If it has failed anyway, add them as a possible cause."""
+        has_ended = call.when == "call" or (call.when == "setup" and call.excinfo is not None)
+        if item is not self._item or not has_ended:
+            return (yield)
+        self._look()  # It may have imported a module, or asked for a fixture.
+        self._item = None
+        text = "\n".join(self._doubt_lines())
+        if text and ROW in item.stash and call.excinfo is None:
+            record(item, Result(Extent.UNKNOWN, text))
+        report = yield
+        if text and report.failed:
+            report.sections.append((MARK, text))
+        elif text:
+            report.outcome = "failed"
+            report.longrepr = text
+            vars(report).pop("wasxfail", None)
+        return report
+
+    def _doubt_lines(self) -> Iterator[str]:
+        tests_by_name: dict[str, dict[str, None]] = {}
+        for at in sorted(self._missed):
+            test, loss = self.losses[at]
+            tests_by_name.setdefault(loss.name, {})[test.originalname] = None
+        for name, tests in tests_by_name.items():
+            listed = ", ".join(list(tests)[:_NAMED_MAX])
+            if len(tests) > _NAMED_MAX:
+                listed += f" and {len(tests) - _NAMED_MAX} more"
+            line = f"{order_options.allows_line(is_marked=True)} of {listed}"
+            yield from doubt_lines(doubt_of(name, listed), line)
+
+
+def _roots_of(item: pytest.Item) -> list[Any]:
+    """Return the code of the test `item` and of its fixtures, and their values so far."""
+    if not isinstance(item, pytest.Function):
+        return [item.dtest.globs] if hasattr(item, "dtest") else []
+    roots = [item.obj, item.cls, *getattr(getattr(item, "callspec", None), "params", {}).values()]
+    definitions = [*item._request._fixture_defs.values()]
+    for overrides in item._fixtureinfo.name2fixturedefs.values():
+        definitions += overrides
+    for definition in definitions:
+        roots.append(declared_function(definition))
+        value = (definition.cached_result or [None])[0]
+        roots.append(value.outside if type(value) is SetUpInEachRun else value)
+    return roots
+
+
+def _other_tests(item: pytest.Item) -> dict[str, Any]:
+    """Return the test methods in the class of `item`, which it does not run unless it names one."""
+    node = item.getparent(pytest.Class)
+    if node is None:
+        return {}
+    members = (pair for base in reversed(node.obj.__mro__) for pair in vars(base).items())
+    return {name: member for name, member in members if node.funcnamefilter(name)}
