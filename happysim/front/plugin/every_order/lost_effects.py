@@ -34,17 +34,19 @@ from happysim.sandbox.cpython import ATOMS, dict_of
 from happysim.sandbox.ownership import Owner
 
 _ABSENT = object()
-_SCOPES = {"class": pytest.Class, "module": pytest.Module}
+_SCOPES: dict[str, Any] = {"class": pytest.Class, "module": pytest.Module}
 
 
 class Loss(NamedTuple):
     """A lost change to what the user knows as `name`.
 
     `is_missed` says whether a test, whose code has the given `Reach`, could have seen it.
+    `changed` is the object whose content differs, if there is one.
     """
 
     name: str
     is_missed: Callable[[pytest.Item, Reach], bool]
+    changed: Any = None
 
 
 class LeftBehind:
@@ -199,7 +201,7 @@ class LeftBehind:
 
 
 def _of_object(name: str, value: Any) -> Loss:
-    return Loss(name, lambda item, reach: id(value) in reach.objects)
+    return Loss(name, lambda item, reach: id(value) in reach.objects, value)
 
 
 def _of_variable(space: Mapping[str, Any], name: str) -> Loss:

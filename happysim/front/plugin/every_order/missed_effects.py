@@ -19,6 +19,7 @@ from happysim.front.plugin.every_order.async_fixtures import (
 )
 from happysim.front.plugin.every_order.lost_effects import Loss
 from happysim.front.plugin.every_order.reach import Reach
+from happysim.front.plugin.every_order.resets import cleared_by
 from happysim.front.plugin.every_order.summary import Extent, Result, record
 from happysim.front.plugin.keys import MARK, ROW
 from happysim.front.reporting.rows import doubt_lines
@@ -73,16 +74,37 @@ class _MissedEffects:
         # The test that is running, and the numbers of the losses that it can reach.
         self._item: pytest.Item | None = None
         self._missed: set[int] = set()
+        # The numbers of the losses that its fixtures erase, and of those that are erased for good.
+        self._cleared: set[int] = set()
+        self._erased: set[int] = set()
 
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
         """Look at a test that no mark skips, before it or a fixture can drop what it has read."""
         self._item = item
         self._missed = set()
+        self._cleared = set(self._cleared_by_fixtures(item))
         self._look()
+
+    def _cleared_by_fixtures(self, item: pytest.Item) -> Iterator[int]:
+        """Yield the losses whose container a fixture of `item` clears before any can read it."""
+        if not isinstance(item, pytest.Function):
+            return
+        for at, name in enumerate(item.fixturenames):
+            for definition in item._fixtureinfo.name2fixturedefs.get(name, ())[-1:]:
+                is_set_up = definition.scope != "function" and definition.cached_result is not None
+                cleared = [] if is_set_up else list(cleared_by(declared_function(definition)))
+                for number, (_, loss) in enumerate(self.losses):
+                    if any(each is loss.changed for each in cleared):
+                        names = [*item.fixturenames[:at], *definition.argnames]
+                        earlier = _fixture_roots(item, names)
+                        if not loss.is_missed(item, Reach(earlier, _other_tests(item))):
+                            yield number
 
     def _look(self) -> None:
         item = self._item
         earlier = {at: loss for at, (test, loss) in enumerate(self.losses) if test is not item}
+        for at in self._cleared | self._erased:
+            earlier.pop(at, None)
         if item is None or hasattr(item, "prop") or earlier.keys() <= self._missed:
             return
         if roots := _roots_of(item):
@@ -99,6 +121,8 @@ class _MissedEffects:
             return (yield)
         self._look()  # It may have imported a module, or asked for a fixture.
         self._item = None
+        if call.when == "call":
+            self._erased |= self._cleared
         text = "\n".join(self._doubt_lines())
         if text and ROW in item.stash and call.excinfo is None:
             record(item, Result(Extent.UNKNOWN, text))
@@ -129,13 +153,22 @@ def _roots_of(item: pytest.Item) -> list[Any]:
     if not isinstance(item, pytest.Function):
         return [item.dtest.globs] if hasattr(item, "dtest") else []
     roots = [item.obj, item.cls, *getattr(getattr(item, "callspec", None), "params", {}).values()]
-    definitions = [*item._request._fixture_defs.values()]
-    for overrides in item._fixtureinfo.name2fixturedefs.values():
-        definitions += overrides
-    for definition in definitions:
-        roots.append(declared_function(definition))
-        value = (definition.cached_result or [None])[0]
-        roots.append(value.outside if type(value) is SetUpInEachRun else value)
+    return roots + _fixture_roots(item, [*item.fixturenames, *item._request._fixture_defs])
+
+
+def _fixture_roots(item: pytest.Function, names: list[str]) -> list[Any]:
+    """Return the code and the values of the fixtures `names`, and of those that they request."""
+    roots = []
+    waiting = list(dict.fromkeys(names))
+    for name in waiting:
+        definitions = [*item._fixtureinfo.name2fixturedefs.get(name, ())]
+        if name in item._request._fixture_defs:
+            definitions.append(item._request._fixture_defs[name])
+        for definition in definitions:
+            waiting += [each for each in definition.argnames if each not in waiting]
+            value = (definition.cached_result or [None])[0]
+            roots.append(declared_function(definition))
+            roots.append(value.outside if type(value) is SetUpInEachRun else value)
     return roots
 
 

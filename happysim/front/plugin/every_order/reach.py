@@ -147,7 +147,7 @@ def _words_in(code: CodeType) -> frozenset[str]:
 
 def _imported_by(function: FunctionType) -> list[Any]:
     """Return the modules that `function` imports in its body, as far as they are loaded."""
-    found = []
+    found: list[Any] = []
     for name, _, level in imports_in(function.__code__):
         with suppress(ImportError):
             whole = resolve_name("." * level + name, function.__globals__.get("__package__"))

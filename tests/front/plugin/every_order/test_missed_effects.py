@@ -55,6 +55,14 @@ def drained():
     return old
 
 @pytest.fixture
+def clean():
+    USERS.clear()
+
+@pytest.fixture
+def counted():
+    return len(USERS)
+
+@pytest.fixture
 def needs_users():
     if not USERS:
         pytest.skip()
@@ -144,6 +152,9 @@ CASES = {
         "async def test_later(each_run): assert not each_run",
     ),
     "dropped by a fixture": Case("USERS", ADDS, "def test_later(drained): assert not drained"),
+    "read before a reset": Case(
+        "USERS", ADDS, "def test_later(counted, clean): assert not counted"
+    ),
     "skipped by a fixture": Case("USERS", ADDS, "def test_later(needs_users): assert False"),
     "strict xfail": Case(
         "USERS", ADDS, "@pytest.mark.xfail(strict=True)\ndef test_later(): assert USERS"
@@ -270,6 +281,13 @@ HARMLESS = {
 def test_a_loss_that_no_later_test_can_see_is_no_doubt(pytester, first):
     later = "def test_later(folder): assert [USERS, MODE, app.Pool.size] == [[], 'real', 0]"
     _, texts = run_session(pytester, first, later, "@pytest.mark.every_order")
+    assert not texts
+
+
+@pytest.mark.parametrize("mark", ["", "@pytest.mark.every_order"])
+def test_a_fixture_that_clears_the_container_erases_the_loss(pytester, mark):
+    later = f"{mark}\ndef test_resets(clean, counted): assert not counted\n{NO_USER}"
+    _, texts = run_session(pytester, ADDS, later, "@pytest.mark.every_order")
     assert not texts
 
 
