@@ -104,8 +104,21 @@ class Lag(NamedTuple):
         return (self.due, self.before) if self.due else (self.before,)
 
 
+class Silence(NamedTuple):
+    """None of the messages from `source` to `target` arrives that were `sent` in those steps."""
+
+    source: str
+    target: str
+    sent: tuple[int, ...]
+
+    @property
+    def steps(self) -> tuple[int, ...]:
+        """The steps that its line names."""
+        return tuple(sorted({self.sent[0], self.sent[-1]} - {0}))
+
+
 # A cause that lies in when steps are taken, and not in a fault.
-Ordering = Order | Timeout | LongWait | Lag
+Ordering = Order | Timeout | LongWait | Lag | Silence
 
 
 class Need(NamedTuple):

@@ -109,7 +109,23 @@ def _flaw_of_wait(need: Fields, failing: list[Choice], passing: list[Choice]) ->
     return None if is_sooner else "still has the wait"
 
 
-_FLAW_OF_CHANGE = {"fault": _flaw_of_fault, "timeout": _flaw_of_timeout, "long wait": _flaw_of_wait}
+def _flaw_of_silence(need: Fields, failing: list[Choice], passing: list[Choice]) -> str | None:
+    _, _, source, _, target, *_ = need["text"].split()
+    end = failing[need["steps"][-1] - 1].at
+
+    def arrivals(run: list[Choice]) -> int:
+        on_link = (step for step in run if (step.source, step.node) == (source, target))
+        return sum(step.kind is Kind.DELIVER and step.at <= end for step in on_link)
+
+    return None if arrivals(passing) > arrivals(failing) else "still has the silence"
+
+
+_FLAW_OF_CHANGE = {
+    "fault": _flaw_of_fault,
+    "timeout": _flaw_of_timeout,
+    "long wait": _flaw_of_wait,
+    "silence": _flaw_of_silence,
+}
 
 
 def _flaw_of_run(prop: Property, world: World, passing: list[Choice]) -> str | None:

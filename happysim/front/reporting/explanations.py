@@ -8,7 +8,17 @@ from typing import Any
 from happysim.sandbox.intercept import patched
 from happysim.search.schedule import Run
 from happysim.spec.verdict import Broken, Verdict
-from happysim.trace.needs import Explanation, Fault, Lag, LongWait, Need, Order, Ordering, Timeout
+from happysim.trace.needs import (
+    Explanation,
+    Fault,
+    Lag,
+    LongWait,
+    Need,
+    Order,
+    Ordering,
+    Silence,
+    Timeout,
+)
 from happysim.trace.render.explanation_text import cause_text, explanation_lines
 
 
@@ -52,6 +62,8 @@ def _need_fields(need: Need, run: Run) -> dict[str, Any]:
         fields["kind"] = "timeout"
     elif isinstance(cause, LongWait):
         fields |= {"kind": "long wait", "due": cause.due}
+    elif isinstance(cause, Silence):
+        fields["kind"] = "silence"
     elif isinstance(cause, Lag):
         fields |= {"kind": "lagging task", "turn": str(cause.turn), "due": cause.due}
         fields |= {"before": cause.before, "after": None}

@@ -15,6 +15,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 from enum import IntEnum
+from itertools import groupby
 from operator import attrgetter
 from statistics import median_low
 from typing import NamedTuple
@@ -27,7 +28,7 @@ from happysim.search.schedule import Run
 from happysim.spec.run_rules import RunKind
 from happysim.trace.explanation.original import Original, Step, delivery_of
 from happysim.trace.explanation.timeouts import is_timeout
-from happysim.trace.needs import Fault, Lag, LongWait, Order, Ordering, Timeout
+from happysim.trace.needs import Fault, Lag, LongWait, Order, Ordering, Silence, Timeout
 from happysim.trace.render.draws import deviates
 from happysim.trace.render.polls import is_fault
 from happysim.trace.render.program_steps import steps_of
@@ -52,25 +53,27 @@ class Rank(IntEnum):
     LONG_WAIT = 2
     # A task can go on, but another step comes first.
     LAGGING = 3
+    # Under a timing, a link that has worked delivers none of several messages in a row.
+    SILENCE = 4
     # Two different messages arrive in turn.
-    DELIVERED = 4
+    DELIVERED = 5
     # A message is overtaken, and never arrives.
-    MISSING = 5
+    MISSING = 6
     # It is missed by another process: by its sender, which waits for a reply, or by the
     # property in the last step.
-    ELSEWHERE = 6
+    ELSEWHERE = 7
     # A step comes before another that it has not overtaken.
-    EARLY = 7
+    EARLY = 8
     # Equal messages of two senders arrive in turn, a message takes an ordinary time, or an action
     # comes long after it was enabled.
-    MINOR = 8
+    MINOR = 9
 
 
 class Race(NamedTuple):
     """Step `first` comes before step `second`. If they are the same, it is slow or a timeout.
 
     If it is `of_reply`, `first` comes before the reply to the message of `second`, or before the
-    messages of that task arrive.
+    messages of that task arrive. Of a silence, they are the first and the last missing message.
     """
 
     rank: Rank
@@ -149,7 +152,33 @@ def races_of(original: Original, ends_at_failure: bool) -> list[Race]:
     races = [race for _, race in sorted(keyed, key=lambda pair: pair[0])]
     if original.run.kind is not RunKind.SIMULATED:  # Its timers cannot be moved.
         races += [*_timeouts(original), *_long_waits(original, usual), *_lags(original)]
+    if original.run.kind is RunKind.TIMED:
+        races += _silences(original)
     return sorted(races, key=_RANK)
+
+
+def _silences(original: Original) -> list[Race]:
+    """Return the series of missing messages that follow a delivered one, the longest first."""
+    by_link: dict[tuple[str, str], list[Step]] = defaultdict(list)
+    for message in original.messages:
+        by_link[message.link].append(message)
+    missing = set(original.missing)
+    lengths = {}
+    for messages in by_link.values():
+        for is_missing, group in groupby(messages, missing.__contains__):
+            series = list(group)
+            if is_missing and series[0] is not messages[0]:
+                race = Race(Rank.SILENCE, series[0], series[-1])
+                lengths[race] = series[0].time - series[-1].time
+    races = [race for race in lengths if lengths[race]]
+    return sorted(races, key=lengths.__getitem__, reverse=True)[:_RIVALS_MAX]
+
+
+def messages_of_silence(race: Race, original: Original) -> list[Step]:
+    """Return the missing messages of the silence `race`."""
+    numbers = range(race.first.number, race.second.number + 1)
+    on_link = (message for message in original.missing if message.link == race.first.link)
+    return [message for message in on_link if message.number in numbers]
 
 
 def _timeouts(original: Original) -> list[Race]:
@@ -287,6 +316,9 @@ def ordering_of(race: Race, original: Original) -> Ordering:
     rank, first, second, of_reply = race
     if rank is Rank.TIMEOUT:
         return Timeout(first.number)
+    if rank is Rank.SILENCE:
+        steps = tuple(message.sent or 0 for message in messages_of_silence(race, original))
+        return Silence(*first.link, steps)
     if second.due is not None and first is second:
         sent = original.by_sender.get(first.number)
         return LongWait(first.number, second.due, delivery_of(sent[0].choice) if sent else None)

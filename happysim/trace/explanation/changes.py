@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from happysim.model.choice import Choice, Kind
-from happysim.trace.explanation.candidates import Race, Rank
+from happysim.trace.explanation.candidates import Race, Rank, messages_of_silence
 from happysim.trace.explanation.original import Original, Step
 from happysim.trace.explanation.timeouts import awaited_messages
 from happysim.trace.needs import Fault
@@ -75,6 +75,8 @@ def without_race(race: Race, original: Original) -> list[Change]:
     first, second = race.first, race.second
     if race.rank is Rank.TIMEOUT:
         return _without_timeout(first, original)
+    if race.rank is Rank.SILENCE:
+        return [_without_silence(messages_of_silence(race, original))]
     if first is second and second.due is not None:
         return _without_wait(second, original)
     if first is second:
@@ -108,6 +110,14 @@ def _without_timeout(timeout: Step, original: Original) -> list[Change]:
         forward = _forward(timeout, [], sorted(early, key=lambda step: step.number), original)
         changes.insert(0, forward._replace(edits=forward.edits | left_out.edits))
     return changes
+
+
+def _without_silence(messages: list[Step]) -> Change:
+    """Return the plan in which each of the missing `messages` arrives as soon as it can."""
+    edits: dict[int, Step | None] = {}
+    for message in messages:
+        edits[message.number] = replace(message, place=(message.sent or 0) + 0.5, time=0)
+    return Change(messages[0].sent or 0, edits)
 
 
 def _without_wait(late: Step, original: Original) -> list[Change]:

@@ -10,7 +10,8 @@ It has at most three orders of messages and timers:
 - Any other race is listed only to reach two lines, and a minor one only alone. The race of
   delivered messages does not displace one that is a likelier cause, such as that of a timer.
 
-Timeouts, long waits and lagging tasks have lines of their own, so that no order displaces them.
+Timeouts, long waits, lagging tasks and silent links have lines of their own, so that no order
+displaces them. A silence stands for missing messages, so it leaves room for one order fewer.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ _ORDERS_MAX = 3
 # The less likely causes are only listed to reach this many needs.
 _NEEDS_MIN = 2
 # The most lines for each rank that has lines of its own.
-_OWN_LINES = {Rank.TIMEOUT: 2, Rank.LONG_WAIT: 1, Rank.LAGGING: 1}
+_OWN_LINES = {Rank.TIMEOUT: 2, Rank.LONG_WAIT: 1, Rank.LAGGING: 1, Rank.SILENCE: 2}
 
 
 def has_room(race: Race, faults: int, listed: Collection[Race]) -> bool:
@@ -36,7 +37,8 @@ def has_room(race: Race, faults: int, listed: Collection[Race]) -> bool:
         is_new = all(known.second is not race.second for known in listed)
         return is_new and len(alike) < _OWN_LINES[rank]
     orders = [known for known in listed if known.rank not in _OWN_LINES]
-    if len(orders) >= _ORDERS_MAX or any(_repeats(race, known) for known in listed):
+    silences = sum(known.rank is Rank.SILENCE for known in listed)
+    if len(orders) + silences >= _ORDERS_MAX or any(_repeats(race, known) for known in listed):
         return False
     if rank in (Rank.LATE, Rank.MISSING):
         return True
@@ -55,6 +57,8 @@ def _repeats(race: Race, known: Race) -> bool:
     """Return whether `race` would add little to `known`. Two messages may be late for one step."""
     if race.rank is Rank.MISSING and known.rank is Rank.MISSING:
         return race.second.link == known.second.link or race.first is known.first
+    if known.rank is Rank.SILENCE:
+        return race.second.is_missing and race.second.link == known.second.link
     if known.rank is Rank.TIMEOUT:
         # The message that a timeout has overtaken says more, and then takes its line.
         return race.first is known.first and race.rank > Rank.MISSING
@@ -73,6 +77,8 @@ def in_listed_order(races: Collection[Race]) -> list[Race]:
 def _place_in_list(race: Race) -> tuple[int, int]:
     """Sort a race by the message with which its line begins: the last delivered one is first."""
     rank, first, second, _ = race
+    if rank is Rank.SILENCE:
+        return -1, first.sent or 0
     if rank in _OWN_LINES:
         return -1, first.number
     if second.is_missing and (second.sent or 0) < first.number:

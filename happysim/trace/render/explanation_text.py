@@ -13,7 +13,16 @@ from happysim.model.clock import is_clock_start
 from happysim.model.message_class import message_class, unwrapped
 from happysim.model.waiting.text import is_answer_name
 from happysim.search.schedule import Run
-from happysim.trace.needs import Explanation, Fault, Lag, LongWait, Order, Ordering, Timeout
+from happysim.trace.needs import (
+    Explanation,
+    Fault,
+    Lag,
+    LongWait,
+    Order,
+    Ordering,
+    Silence,
+    Timeout,
+)
 from happysim.trace.render.dict_messages import dict_name, tag_of
 from happysim.trace.render.program_captions import program_caption
 from happysim.trace.render.timed_facts import seconds
@@ -73,6 +82,8 @@ def cause_text(cause: Fault | Ordering, run: Run) -> str:
             return _wait_text(cause, run)
         case Lag():
             return _lag_text(cause, run)
+        case Silence():
+            return _silence_text(cause, run)
         case Order():
             return _order_text(cause, run)
 
@@ -143,6 +154,14 @@ def _wait_text(wait: LongWait, run: Run) -> str:
     if wait.request is not None and choice.kind is not Kind.ACT:
         step = f"it calls {_name(wait.request)} ({wait.step})"
     return f"{choice.node} to wait {seconds((choice.at or 0) - (due_at or 0))} before {step}"
+
+
+def _silence_text(silence: Silence, run: Run) -> str:
+    source, target, sent = silence
+    began_at = run.schedule[sent[0] - 1].at if sent[0] else 0
+    length = seconds((run.schedule[sent[-1] - 1].at or 0) - (began_at or 0))
+    lost = f"{len(sent)} messages in a row, from ({sent[0]}) to ({sent[-1]}), never arrive"
+    return f"silence from {source} to {target} for {length}: {lost}"
 
 
 def _lag_text(lag: Lag, run: Run) -> str:

@@ -111,6 +111,41 @@ def test_a_long_wait_of_a_client_is_named(touches):
     assert " s before it calls touch (" in need
 
 
+@message
+class Pulse: ...
+
+
+class Beating(Node):
+    def on_start(self, host):
+        host.set_timer("beat", seconds=1)
+
+    @on.timer("beat")
+    def beat(self, host):
+        host.send("watcher", Pulse())
+        host.set_timer("beat", seconds=1)
+
+
+class Watcher(Node):
+    suspects: bool = False
+
+    @on(Pulse)
+    def hear(self, host, sender, _):
+        host.set_timer("silence", seconds=3.5)
+
+    @on.timer("silence")
+    def suspect(self, host):
+        self.suspects = True
+
+
+def test_a_link_that_falls_silent_is_named():
+    def watched():
+        return World.of(Beating("a"), Watcher("watcher"), timing=Timing())
+
+    trusts = always(watched)(lambda world: not world["watcher"].suspects)
+    _, need, *_ = lines_of(shrink(check(trusts, workers=1)))
+    assert need.startswith("silence from a to watcher for 2 s: 3 messages in a row, from (")
+
+
 class Disk(Node):
     writes: int = durable(0)
     is_slow: bool = False
