@@ -9,6 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from happysim.content.garbage_collection import without_collecting
 from happysim.histories.calls.cells import simplified, with_types
 from happysim.histories.calls.events import calls_of_events
 from happysim.histories.calls.keys import with_keys
@@ -46,7 +47,7 @@ from happysim.histories.recording import (
 )
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.transactions.transaction import Transaction
-from happysim.worlds.client_history.events import Events, without_collecting
+from happysim.worlds.client_history.events import Events
 from happysim.worlds.client_history.history import History
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import Any
 
+from happysim.content.garbage_collection import without_collecting
 from happysim.content.wrong_calls import explained
 from happysim.spec.consistency.models import ConsistencyModel, Finding, contract_of, overlapping
 from happysim.spec.consistency.read_sources import ReadSources, why_no_sessions
@@ -24,7 +25,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.property_marks import READS_CALLS, ReadsCalls
 from happysim.spec.remote_operations import operations_of
 from happysim.spec.scenario import scenario_of
-from happysim.worlds.client_history.events import Events, HistoryError, without_collecting
+from happysim.worlds.client_history.events import Events, HistoryError
 from happysim.worlds.client_history.history import Call, History
 from happysim.worlds.world import World
 

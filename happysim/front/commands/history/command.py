@@ -11,6 +11,7 @@ from typing import Any, Literal
 from rich.console import Console
 
 from happysim._files import check_output
+from happysim.content.garbage_collection import without_collecting
 from happysim.content.input_files import FILE_MAX, NESTING_MAX
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
@@ -38,7 +39,6 @@ from happysim.histories.formats.source import history_file
 from happysim.histories.recording import FAIL, INFO
 from happysim.histories.render.lanes import lanes
 from happysim.spec.linearizability.limits import LimitReached, Limits
-from happysim.worlds.client_history.events import without_collecting
 
 _WIDTH = 100
 _RESULTS: dict[bool | None, tuple[ResultStatus, Literal["holds", "broken", "unknown"]]] = {
