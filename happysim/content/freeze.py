@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import enum
 from collections import Counter, OrderedDict, defaultdict, deque
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Iterator
 from functools import lru_cache
 from typing import Any
 
@@ -33,11 +33,14 @@ from happysim.content.names import Name
 from happysim.content.stable_set import (
     StableFrozenSet,
     StableSet,
+    iterator_in_order,
     set_native_ordering,
     set_ordering,
 )
 from happysim.content.standard_values import FORMS, standard_name
+from happysim.errors import FreezeError
 from happysim.sandbox.cpython import EXACT_ATOMS
+from happysim.sandbox.set_reads import Sorting
 
 Frozen = Hashable
 _DICTS: tuple[type, ...] = (dict, OrderedDict, Counter)
@@ -232,7 +235,18 @@ def element_text(element: Any) -> str:
 _recent_text = lru_cache(maxsize=4096)(describe)
 
 
+def _sorted_iterator(elements: Any) -> Iterator[Any] | None:
+    """Return an iterator over a built-in set in canonical order, unless its elements have none."""
+    try:
+        if not EXACT_ATOMS.issuperset(map(type, elements)):
+            freeze(elements)
+    except FreezeError:
+        return None
+    return iterator_in_order(elements)
+
+
 set_ordering(element_text)
+Sorting.iterator = staticmethod(_sorted_iterator)
 
 
 _CODEC = native_codec(category_of, in_python)

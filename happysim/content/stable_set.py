@@ -2,7 +2,8 @@
 
 A built-in set iterates in an order that depends on the hash seed of the process. A handler that
 sends one message per element would send them in another order in the next process. The sets that a
-handler finds in its fields and messages iterate in a canonical order instead.
+handler finds in its fields and messages iterate in a canonical order instead. So do those that it
+builds; see `sandbox/set_reads.py`.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Set
 from typing import Any, ClassVar
 
 from happysim.sandbox.intercept import here
+from happysim.sandbox.set_reads import FROZENSET_ITER, SET_ITER
 
 
 def in_order(elements: Iterable[Any], text: Callable[[Any], str]) -> list[Any]:
@@ -44,10 +46,16 @@ def elements_in_order(elements: Iterable[Any]) -> list[Any]:
 
 def listed_in_order(elements: Set[Any]) -> list[Any]:
     """Return the `elements` of a set of any class in canonical order."""
-    base: Any = set if isinstance(elements, set) else frozenset
+    iterate: Any = SET_ITER if isinstance(elements, set) else FROZENSET_ITER
     for sort in _Ordering.faster:
-        return sort(base.__iter__(elements))
-    return in_order(base.__iter__(elements), _Ordering.text)
+        return sort(iterate(elements))
+    return in_order(iterate(elements), _Ordering.text)
+
+
+def iterator_in_order(elements: Set[Any]) -> Iterator[Any]:
+    """Return an iterator over the `elements` of a set of any class in canonical order."""
+    order = listed_in_order(elements)
+    return _while_same_size(elements, order) if isinstance(elements, set) else iter(order)
 
 
 class _Ordering:
@@ -94,8 +102,6 @@ class StableSet(set[Any]):
 
     def __iter__(self) -> Iterator[Any]:
         sandbox = here.sandbox
-        if sandbox is not None and len(self) > 1:
-            sandbox.note_set_order()
         if sandbox is not None and sandbox.copies_iterators:
             order = listed_in_order(self)
             if len(order) > 1:
@@ -105,8 +111,8 @@ class StableSet(set[Any]):
             order = listed_in_order(self)
             return _while_same_size(self, sandbox.set_order(order, sys._getframe(1)))
         for sort in _Ordering.faster:
-            return _while_same_size(self, sort(set.__iter__(self)))
-        return _while_same_size(self, in_order(set.__iter__(self), _Ordering.text))
+            return _while_same_size(self, sort(SET_ITER(self)))
+        return _while_same_size(self, in_order(SET_ITER(self), _Ordering.text))
 
     def __repr__(self) -> str:
         return f"{{{', '.join(map(repr, self))}}}" if self else "set()"
@@ -155,7 +161,7 @@ class StableSet(set[Any]):
         return _stable(set.__rxor__(self, other))  # type: ignore[attr-defined]
 
 
-def _while_same_size(elements: StableSet, order: list[Any]) -> Iterator[Any]:
+def _while_same_size(elements: set[Any], order: list[Any]) -> Iterator[Any]:
     """Yield `order`, and raise as Python does if the number of `elements` changes."""
     size = len(order)
     for element in order:
@@ -202,11 +208,9 @@ class StableFrozenSet(frozenset[Any]):
 
     def __iter__(self) -> Iterator[Any]:
         sandbox = here.sandbox if len(self) > 1 else None
-        if sandbox is not None:
-            sandbox.note_set_order()
         order = getattr(self, "_order", None)
         if order is None:
-            order = self._order = in_order(frozenset.__iter__(self), _Ordering.text)
+            order = self._order = in_order(FROZENSET_ITER(self), _Ordering.text)
         if sandbox is not None and (sandbox.copies_iterators or sandbox.reverses_sets):
             return iter(sandbox.set_order(order, sys._getframe(1)))
         return iter(order)

@@ -138,6 +138,23 @@ def shim_tool() -> int | None:
     return None if _MONITORING is None else _claim_tool("happysim shims")
 
 
+def monitor_instructions(tool: int, code: CodeType) -> None:
+    """Turn on the event `INSTRUCTION` in `code` for `tool`, which has `PY_START` for all code.
+
+    CPython forgets such events when two tools first share any event in that code. So another tool
+    shares one right now.
+    """
+    events = _MONITORING.events
+    other = monitoring_tool()
+    if other is None:  # Other tools have all ids.
+        _MONITORING.set_local_events(tool, code, events.INSTRUCTION)
+        return
+    before = _MONITORING.get_local_events(other, code)
+    _MONITORING.set_local_events(other, code, before | events.PY_START)
+    _MONITORING.set_local_events(tool, code, events.INSTRUCTION)
+    _MONITORING.set_local_events(other, code, before)
+
+
 def _start_monitoring() -> bool:
     """Turn the events on until the check ends, because each switch instruments all code again."""
     tool = monitoring_tool()

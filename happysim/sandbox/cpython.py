@@ -403,6 +403,10 @@ class PythonSlots:
                 fast_path = _word_of(kind, _SLOTS["vectorcall"][0])
                 self._slots.append((fast_path, fast_path.value, None))
 
+    @property
+    def is_entered(self) -> bool:
+        return bool(self._depth)
+
     def __enter__(self) -> None:
         self._depth += 1
         for slot, _, in_python in self._slots:
@@ -460,6 +464,15 @@ class RedirectedBuiltin:
 
 def _word_of(kind: type, word: int) -> ctypes.c_void_p:
     return ctypes.c_void_p.from_address(_id(kind) + word * ctypes.sizeof(ctypes.c_void_p))
+
+
+def overwrite_class(value: object, kind: type) -> None:
+    """Make `value` an instance of `kind`, which has the same layout, even if one is written in C.
+
+    No reference is counted. So the caller must keep both alive until it has undone that.
+    """
+    address = _id(value) + object.__basicsize__ - ctypes.sizeof(ctypes.c_void_p)
+    ctypes.c_void_p.from_address(address).value = _id(kind)
 
 
 def deallocator_of(kind: type) -> int:

@@ -14,6 +14,7 @@ from contextlib import contextmanager
 from types import CodeType, FrameType
 from typing import Any
 
+from happysim.sandbox.code_observer import monitor_instructions
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.patching import PATCHES
 
@@ -87,7 +88,7 @@ class InstructionWatch:
             return _MONITORING.DISABLE
         if self._block.report is not None:
             self._monitored[_address(code)] = code, self._offsets_in(code)
-            _MONITORING.set_local_events(_TOOL, code, _MONITORING.events.INSTRUCTION)
+            monitor_instructions(_TOOL, code)
         return None
 
     def _on_instruction(self, code: CodeType, offset: int) -> Any:

@@ -63,6 +63,10 @@ class Sandbox:
     copies_iterators = False
     # Whether `reverses` must be asked about each set, and not only with `copies_iterators`.
     reverses_sets = False
+    # Whether the code iterates over built-in sets in sorted order; see `set_reads.py`.
+    sorts_sets = False
+    # False if it neither sorts built-in sets nor needs to see them.
+    intercepts_sets = True
     # Whether the code gets the real time, although nobody has declared that to be harmless.
     has_real_clocks = False
     # If the code is a scenario's function: that function and its arguments.
@@ -103,8 +107,8 @@ class Sandbox:
         """Return the context in which `World.of` runs the first `on_start` of its nodes."""
         return nullcontext()
 
-    def note_set_order(self) -> None:
-        """Record that the code iterates over a set whose order happysim has chosen."""
+    def see_unsortable_set(self, caller: FrameType) -> None:
+        """Record that `caller` reads a set in Python's order, although this sandbox sorts sets."""
 
     def reverses(self, elements: Iterable[object], caller: FrameType) -> bool:
         """Return whether `caller` iterates over the set of `elements` in reverse order."""
@@ -132,6 +136,8 @@ class _Here(threading.local):
     sandbox: Sandbox | None = None
     # In a child process: the sandbox of the code that has forked it.
     forked_in: Sandbox | None = None
+    # Like `Sandbox.sorts_sets`, for a handler that has no sandbox, such as that of a spawned node.
+    sorts_sets = False
     # How many `OutOfBudget` have been raised in this thread.
     interrupts = 0
 

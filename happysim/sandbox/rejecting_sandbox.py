@@ -73,6 +73,7 @@ class RejectingSandbox(Sandbox):
     """
 
     has_read_old_time = False
+    sorts_sets = True
 
     def __init__(self, where: str, allows: Collection[str] = (), instead: str = "") -> None:
         self.where, self.allows, self.instead = where, allows, instead
@@ -154,6 +155,7 @@ def property_sandbox() -> RejectingSandbox:
         "it", _ALLOWED_IN_PROPERTIES, "it may depend only on the states that it is given"
     )
     sandbox.has_real_clocks = True
+    sandbox.sorts_sets = sandbox.intercepts_sets = False
     return sandbox
 
 

@@ -1,14 +1,18 @@
-"""Shows the sandbox each read of a built-in set that can reveal its order.
+"""Intercepts each read of a built-in set that can reveal its order.
 
-A class written in C is iterated through a slot, which points to our method only while a program
-or an adopted object runs. The method itself stays for the whole check, because a change of it drops
-Python's caches. The slot of a subclass always looks the method up, once a check has begun.
+A handler gets the elements in sorted order. A program or an adopted object gets Python's order, and
+its sandbox sees the read. Any other code is not affected.
+
+A class written in C is iterated through a slot, which points to our method throughout a check, and
+while a spawned node is up. The slot of a subclass always looks the method up after that.
 """
 
 from __future__ import annotations
 
 import sys
+import threading
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import cache, partial
 from types import FrameType
 from typing import Any
@@ -19,16 +23,18 @@ from happysim.sandbox.cpython import (
     attribute_writer,
     is_in_c,
 )
-from happysim.sandbox.direct_set_reads import DirectReads
-from happysim.sandbox.intercept import here
+from happysim.sandbox.direct_set_reads import DirectReads, redirect_next_read
+from happysim.sandbox.intercept import apply_patches, here
 from happysim.sandbox.patching import CALLS, PATCHES, Patch
 from happysim.sandbox.stacks import IN_PLACE_OF_C
 
 _SETS = (set, frozenset)
 # These sets report their own order.
 _OF_STABLE_SETS = "happysim.content.stable_set"
-_SET_ITER = set.__iter__
-_FROZENSET_ITER = frozenset.__iter__
+# These parts of happysim run as the code of a handler. The others do not depend on a set's order.
+_OF_HANDLERS = ("happysim.protocols.", "happysim.suites.", "happysim.model.waiting.")
+SET_ITER = set.__iter__
+FROZENSET_ITER = frozenset.__iter__
 _SET_POP = set.pop
 _SET_REPR = set.__repr__
 _FROZENSET_REPR = frozenset.__repr__
@@ -36,35 +42,90 @@ _LIST_INIT = list.__init__
 _FROM_KEYS = vars(dict)["fromkeys"]
 
 
+class Sorting:
+    """Holds `iterator`, which `content/freeze.py` sets on import.
+
+    It returns an iterator over a set in sorted order, or None if the elements have no order.
+    """
+
+    iterator: Callable[[Any], Iterator[Any] | None]
+
+
+@contextmanager
+def sorting_sets() -> Iterator[None]:
+    """Let the handlers in this block sort sets even if they have no sandbox."""
+    if not SET_METHODS.holders:
+        apply_patches()
+    before = here.sorts_sets
+    here.sorts_sets = True
+    try:
+        yield
+    finally:
+        here.sorts_sets = before
+
+
+def _is_in_handler() -> bool:
+    sandbox = here.sandbox
+    return here.sorts_sets if sandbox is None else sandbox.sorts_sets
+
+
+def _has_order_to_see(elements: Any) -> bool:
+    """Return whether `elements` is a set of several elements that has Python's order."""
+    kind = type(elements)
+    if not issubclass(kind, _SETS) or kind.__module__ == _OF_STABLE_SETS:
+        return False
+    base: Any = set if issubclass(kind, set) else frozenset
+    return bool(base.__len__(elements) > 1)
+
+
+def _sorted_iterator(elements: Any) -> Iterator[Any] | None:
+    """Return a sorted iterator over `elements`, if a handler has called the calling method."""
+    if not (_is_in_handler() and _has_order_to_see(elements)):
+        return None
+    caller = sys._getframe(2)
+    module = str(caller.f_globals.get("__name__"))
+    if module.startswith("happysim.") and not module.startswith(_OF_HANDLERS):
+        return None
+    iterator = Sorting.iterator(elements)
+    if iterator is None and here.sandbox is not None:
+        here.sandbox.see_unsortable_set(caller)
+    return iterator
+
+
 def _show_to_sandbox(elements: Any, caller: FrameType | None = None) -> None:
     """Tell the sandbox that `caller` reads `elements`, if that is a set.
 
     By default that is the caller of the calling method.
     """
-    kind = type(elements)
-    if not issubclass(kind, _SETS) or kind.__module__ == _OF_STABLE_SETS:
-        return
     sandbox = here.sandbox
-    base: Any = set if issubclass(kind, set) else frozenset
-    if sandbox is not None and base.__len__(elements) > 1:
+    if sandbox is not None and not sandbox.sorts_sets and _has_order_to_see(elements):
         caller = caller or sys._getframe(2)
-        sandbox.see_set_order(_real_iterator(elements), caller, is_subclass=kind is not base)
+        is_subclass = type(elements) not in _SETS
+        sandbox.see_set_order(_real_iterator(elements), caller, is_subclass=is_subclass)
 
 
 def _real_iterator(elements: Any) -> Iterator[Any]:
-    real: Any = _SET_ITER if issubclass(type(elements), set) else _FROZENSET_ITER
+    real: Any = SET_ITER if issubclass(type(elements), set) else FROZENSET_ITER
     iterator: Iterator[Any] = real(elements)
     return iterator
 
 
 def _iterate(elements: Any) -> Iterator[Any]:
-    _show_to_sandbox(elements)
-    return _real_iterator(elements)
+    if here.sandbox is None and not here.sorts_sets:
+        return _real_iterator(elements)
+    if SET_SLOTS.is_entered or type(elements) not in _SETS:
+        _show_to_sandbox(elements)
+    return _sorted_iterator(elements) or _real_iterator(elements)
 
 
 def _pop(elements: set[Any]) -> Any:
     _show_to_sandbox(elements)
-    return _SET_POP(elements)
+    iterator = _sorted_iterator(elements)
+    if iterator is None:
+        return _SET_POP(elements)
+    first = next(iterator)
+    set.remove(elements, first)
+    return first
 
 
 def _fill_list(made: list[Any], *arguments: Any, **keywords: Any) -> None:
@@ -75,14 +136,28 @@ def _fill_list(made: list[Any], *arguments: Any, **keywords: Any) -> None:
 
 def _from_keys(kind: type, keys: Any, value: Any = None, /) -> Any:
     _show_to_sandbox(keys)
+    if getattr(type(keys), "__iter__", None) is _iterate:
+        keys = _sorted_iterator(keys) or keys
     return _FROM_KEYS(kind, keys, value)
 
 
 def _text(elements: Any) -> str:
-    _show_to_sandbox(elements)
+    if SET_SLOTS.is_entered or type(elements) not in _SETS:
+        _show_to_sandbox(elements)
+    iterator = _sorted_iterator(elements)
+    if iterator is not None:
+        inside = f"{{{', '.join(map(repr, iterator))}}}"
+        return inside if type(elements) is set else f"{type(elements).__name__}({inside})"
     real: Any = _SET_REPR if issubclass(type(elements), set) else _FROZENSET_REPR
     text: str = real(elements)
     return text
+
+
+def _before_direct_read(elements: Any, caller: FrameType) -> None:
+    if _is_in_handler():
+        redirect_next_read(elements, _iterate)
+    elif SET_SLOTS.is_entered:
+        _show_to_sandbox(elements, caller)
 
 
 _METHODS: dict[tuple[type, str], Any] = {
@@ -92,34 +167,57 @@ _METHODS: dict[tuple[type, str], Any] = {
     (dict, "fromkeys"): classmethod(_from_keys),
 }
 if LISTS_READ_SETS_DIRECTLY:
-    _METHODS[list, "__init__"] = _fill_list
-    IN_PLACE_OF_C.add(_fill_list.__code__)
     _METHODS[set, "__repr__"] = _text
     _METHODS[frozenset, "__repr__"] = _text
+    IN_PLACE_OF_C.add(_fill_list.__code__)
 
-_DIRECT_READS = DirectReads(_show_to_sandbox)
 
+class _SetMethods:
+    """Keeps `_METHODS` in place, for as long as they have a holder."""
 
-class _SetSlots(PythonSlots):
-    def __enter__(self) -> None:
+    def __init__(self) -> None:
+        self.holders: set[object] = set()
+        self._lock = threading.RLock()
+        self._patches = [_patch_of(kind, name, ours) for (kind, name), ours in _METHODS.items()]
+        self._slots = PythonSlots((kind, name) for kind, name in _METHODS if name.startswith("__"))
+        self._direct_reads = DirectReads(_before_direct_read)
+
+    def is_held_by(self, holder: object) -> bool:
+        return holder in self.holders
+
+    def hold(self, holder: object, is_held: bool) -> None:
+        """Add `holder` if it `is_held`, or else remove it."""
+        with self._lock:
+            was_in_place = bool(self.holders)
+            if is_held:
+                self.holders.add(holder)
+            else:
+                self.holders.discard(holder)
+            if self.holders and not was_in_place:
+                self._apply()
+            elif was_in_place and not self.holders:
+                self._undo()
+
+    def _apply(self) -> None:
+        for patch in self._patches:
+            patch.apply()
+        self._slots.__enter__()
         if LISTS_READ_SETS_DIRECTLY:
-            _DIRECT_READS.start()
-        super().__enter__()
+            self._direct_reads.start()
+
+    def _undo(self) -> None:
+        self._direct_reads.stop()
+        self._slots.__exit__()
+        for patch in self._patches:
+            patch.undo()
 
 
-# While this is entered, `for` and the built-in functions call those methods.
-SET_SLOTS = _SetSlots((kind, name) for kind, name in _METHODS if name.startswith("__"))
-
-
-@cache
-def install() -> None:
-    """Let the methods of sets be ours whenever calls are intercepted."""
-    for (kind, name), ours in _METHODS.items():
-        read = partial(vars(kind).get, name)
-        write = attribute_writer(kind, name)
-        if kind in _SETS and name.startswith("__"):
-            write = partial(_write_for_subclasses, write, kind, name)
-        PATCHES.add((kind, name), Patch(CALLS, read, write, read(), ours))
+def _patch_of(kind: type, name: str, ours: Any) -> Patch:
+    read = partial(vars(kind).get, name)
+    write = attribute_writer(kind, name)
+    if kind in _SETS and name.startswith("__"):
+        write = partial(_write_for_subclasses, write, kind, name)
+    return Patch(CALLS, read, write, read(), ours)
 
 
 def _write_for_subclasses(write: Callable[[Any], None], base: type, name: str, method: Any) -> None:
@@ -133,3 +231,26 @@ def _write_for_subclasses(write: Callable[[Any], None], base: type, name: str, m
             # Python then recomputes the slot of this class and of its subclasses.
             type.__setattr__(kind, name, method)
             type.__delattr__(kind, name)
+
+
+# Entered while a program or an adopted object runs, whose sandbox then sees each read. That slows
+# each call of `list`.
+SET_SLOTS = PythonSlots([(list, "__init__")] if LISTS_READ_SETS_DIRECTLY else [])
+SET_METHODS = _SetMethods()
+PATCHES.add(
+    SET_METHODS,
+    Patch(
+        CALLS,
+        read=partial(SET_METHODS.is_held_by, PATCHES),
+        write=partial(SET_METHODS.hold, PATCHES),
+        real=False,
+        ours=True,
+    ),
+)
+
+
+@cache
+def install() -> None:
+    """Prepare `SET_SLOTS` for use whenever calls are intercepted."""
+    if LISTS_READ_SETS_DIRECTLY:
+        PATCHES.add((list, "__init__"), _patch_of(list, "__init__", _fill_list))

@@ -37,6 +37,8 @@ HAS_LOOP_INDEXES = _VERSION >= (3, 15)
 _WORD = 8
 # Byte offsets of `PyFrameObject.f_frame`, and of the stack top and the slots in that frame.
 _FRAME, _TOP, _SLOTS = 24, 64, 80 if _IS_TAGGED else 72
+# All words of the process, by their address in words.
+_MEMORY = (ctypes.c_size_t * (sys.maxsize // _WORD)).from_address(0)
 _ENDS = frozenset(
     {"RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS", "RERAISE", "JUMP_FORWARD", "JUMP_BACKWARD"}
     | {"JUMP_BACKWARD_NO_INTERRUPT"}
@@ -206,6 +208,22 @@ def operands(frame: FrameType, count: int) -> list[Any]:
     """
     top = _tops(frame.f_code).get(frame.f_lasti)
     return [...] * count if top is None else _slots(frame, top - count, top)
+
+
+def slots_in_use(code: CodeType, offset: int) -> int | None:
+    """Return how many slots a frame of `code` uses before the instruction at `offset`, if known."""
+    return _tops(code).get(offset)
+
+
+def class_address_in(frame: FrameType, slot: int) -> int:
+    """Return the `id` of the class of the operand in `slot` of `frame`; see `operands`.
+
+    It is several times faster than that function, which calls the audit hooks for each value.
+    """
+    base = _MEMORY[(_id(frame) + _FRAME) // _WORD]
+    address = _MEMORY[(base + _SLOTS) // _WORD + slot]
+    class_address: int = _MEMORY[address // _WORD + 1]
+    return class_address
 
 
 def operand_addresses(frame: FrameType) -> list[int]:

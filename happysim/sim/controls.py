@@ -14,6 +14,7 @@ from happysim.model.disk import DiskFault
 from happysim.model.fault_text import named_cut, split_spared
 from happysim.model.link import Link
 from happysim.model.node import Node
+from happysim.sandbox.set_reads import sorting_sets
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.disk import LiveDisk
 from happysim.sim.runtime.node import Interrupt, LiveNode, StepDetails
@@ -204,6 +205,7 @@ class Controls:
             f"faults=Faults(crashes=1, upgrades=(({live.name!r}, {to.__name__}),)))"
         )
 
+    @sorting_sets()
     def restart(self, name: str, disk: DiskFault | str = "") -> None:
         """Restart the node `name` and run its `on_start`. Do nothing unless it is down.
 
@@ -254,6 +256,7 @@ class Controls:
             live.pause()
             self._observe_fault(Kind.PAUSE, live)
 
+    @sorting_sets()
     def resume(self, name: str) -> None:
         """Resume the node `name` if it is paused."""
         live = self.node(name, "resume")

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import lru_cache
+from types import FrameType
 from typing import Any, TypeVar
 
 from happysim.content.names import Name
+from happysim.model.note import assumption, unexplored
+from happysim.model.program_form import SET_ORDERS, Untried
 from happysim.model.site import Site
 from happysim.model.timer import DataTimer
 from happysim.sandbox.cpython import FIELD_ATOMS
+from happysim.sandbox.current_handler import place_of
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.step.local_step import Event, NodeState
@@ -18,6 +22,11 @@ _T = TypeVar("_T")
 _PROTOCOLS = "happysim.protocols."
 _SHIPPED = (Owner.PROTOCOL, Owner.ENGINE, Owner.PYTHON)
 _PLAIN = FIELD_ATOMS | {Name}
+_UNTRIED_ORDERS = assumption(
+    "only one iteration order was tried for the sets that cannot be sorted",
+    "one order of sets",
+    detail=Untried(SET_ORDERS),
+)
 
 
 class HandlerSandbox(RejectingSandbox):
@@ -33,6 +42,15 @@ class HandlerSandbox(RejectingSandbox):
             return super().run(function, *args)
         result: _T = observer.run(super().run, function, *args)
         return result
+
+    def see_unsortable_set(self, caller: FrameType) -> None:
+        from happysim.model.adoption.set_orders import sees_order  # noqa: PLC0415 - rarely needed
+
+        if sees_order(caller):
+            text = f"a set of objects that cannot be sorted had one order ({place_of(caller)})"
+            self._site.assumed.add(unexplored(text))
+            if SET_ORDERS not in self._site.finer_options:
+                self._site.assumed.add(_UNTRIED_ORDERS)
 
     def run_unobserved(self, function: Callable[..., _T], *args: Any) -> _T:
         """Like `run`, for a step that `runs_only_shipped_code`, or that is observed elsewhere."""

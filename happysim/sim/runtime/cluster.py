@@ -15,6 +15,7 @@ from happysim.model.host_arguments import DEFAULT_RANGE
 from happysim.model.link import Link
 from happysim.model.script import Operation
 from happysim.model.site import Site
+from happysim.sandbox.set_reads import sorting_sets
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.client_history import ClientHistory
 from happysim.sim.runtime.event_queue import EventQueue, ns_of
@@ -160,6 +161,7 @@ class Cluster:
 
     # -- starting --------------------------------------------------------------------------------
 
+    @sorting_sets()
     def start(self) -> None:
         """Start the processes or, if the initial world is in mid-run, restore their state."""
         for live in self.processes.values():

@@ -227,7 +227,9 @@ def _are_equal(exact: dict[int, Any], live: dict[int, Any]) -> bool:
 
 def in_sandbox(function: Callable[..., _T], *arguments: Any) -> _T:
     """Return `function(*arguments)`. The user's code may do in it what it may do in a handler."""
-    return RejectingSandbox("the CRDT").run(function, *arguments)
+    sandbox = RejectingSandbox("the CRDT")
+    sandbox.sorts_sets = False  # A replica is no handler, so it has Python's order in production.
+    return sandbox.run(function, *arguments)
 
 
 def _subject(data_type: DataType, replicas: int) -> Subject:

@@ -1,8 +1,7 @@
 """The steps in which real coroutines may rightly differ from the model. A replay ends at those.
 
-- A thawed set iterates in sorted order, and so does a thawed dict of symmetric names. A live node
-  keeps the container that its handler has built, and a built-in set has the order of the hash seed.
-  Neither order is wrong.
+- A thawed dict of symmetric names iterates in sorted order. A live node keeps the dict that its
+  handler has built. Neither order is wrong.
 - If the model makes an assumption in a step, the verdict says so already.
 - The limit on recursion depends on the depth of the stack.
 - `sys.exit` is a violation at once, even if a `finally` block would wait first.
@@ -21,57 +20,32 @@ from typing import Any
 from happysim.content.names import Name
 from happysim.content.overriding import overriding
 from happysim.model.host import Host
-from happysim.step.handler_sandbox import HandlerSandbox
 from happysim.step.local_step import DOWN, Outcome
 from happysim.worlds.real_steps.differences import class_raised
 from happysim.worlds.real_steps.live_node import LiveNode
 from happysim.worlds.real_steps.recorded_step import RecordedStep
 
 _ABRUPT = (RecursionError.__name__, SystemExit.__name__)
-_SET_ITERATOR = type(iter(set[Any]()))
 # These are not part of a node's state, and would lead to the whole process.
 _OUTSIDE = (type, ModuleType, CodeType, Host)
 
 
-class _OrderNotingSandbox(HandlerSandbox):
-    has_ordered_set = False
-
-    def note_set_order(self) -> None:
-        self.has_ordered_set = True
-
-
 def is_exempt_before(live: LiveNode, step: RecordedStep) -> bool:
     """Return whether `step` is exempt, by what is known before `live` takes it."""
-    held = list(_held_by(live))
-    if any(isinstance(value, dict) and _has_unsorted_names(value) for value in held):
+    if any(isinstance(value, dict) and _has_unsorted_names(value) for value in _held_by(live)):
         return True
     process = step.process
     assumed: set[str] = set()
-    sandbox = _OrderNotingSandbox(process._where(step.handler), process.site)
-    with (
-        overriding(process, "_sandboxes", {step.handler: sandbox}),
-        overriding(process.site, "assumed", assumed),
-    ):
+    with overriding(process.site, "assumed", assumed):
         process._run_once(step.state, step.event, step.handler, step.picks)
-    if assumed:
-        return True
-    has_builtin_set = any(type(value) in (set, frozenset) and len(value) > 1 for value in held)
-    return has_builtin_set and sandbox.has_ordered_set
+    return bool(assumed)
 
 
-def is_exempt_after(live: LiveNode, step: RecordedStep, real: Outcome) -> bool:
-    """Return whether `step` is exempt, now that `live` has taken it with the outcome `real`."""
+def is_exempt_after(step: RecordedStep, real: Outcome) -> bool:
+    """Return whether `step` is exempt, now that a live node has had the outcome `real`."""
     if class_raised(step.outcome) in _ABRUPT or class_raised(real) == RecursionError.__name__:
         return True
-    if any(outcome.state and outcome.state.status == DOWN for outcome in (step.outcome, real)):
-        return True
-    # A loop that waits has then taken the first element of a built-in set.
-    iterators = (value for value in _held_by(live) if type(value) is _SET_ITERATOR)
-    return any(map(_iterates_over_several, iterators))
-
-
-def _iterates_over_several(iterator: Any) -> bool:
-    return any(len(elements) > 1 for elements in gc.get_referents(iterator))
+    return any(outcome.state and outcome.state.status == DOWN for outcome in (step.outcome, real))
 
 
 def _has_unsorted_names(value: dict[Any, Any]) -> bool:
@@ -83,7 +57,7 @@ def _has_unsorted_names(value: dict[Any, Any]) -> bool:
 
 def _held_by(live: LiveNode) -> Iterator[Any]:
     """Yield each object that the fields, locals and operands of `live` lead to."""
-    # The sets in the waits of tasks are left out, because the scheduler ignores their order.
+    # The waits of tasks are left out, because the scheduler ignores the order in them.
     pending = [value for name, value in vars(live.node).items() if name != "awaiting"]
     pending += [frame.saved for task in live.host.tasks for frame in task.frames]
     seen: dict[int, Any] = {id(live.node): live.node}

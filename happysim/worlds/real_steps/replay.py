@@ -50,7 +50,7 @@ def _first_difference(steps: Sequence[RecordedStep]) -> _Difference | None:
                 return None
             waiting = live.host.waiting_lines()
             real = live.take(step)
-            if is_exempt_after(live, step, real):
+            if is_exempt_after(step, real):
                 return None
             if (problem := difference(step.process, step.outcome, real)) is not None:
                 # If no coroutine has run, the function of a wait has decided otherwise.

@@ -1,0 +1,216 @@
+"""A set that a handler builds iterates in sorted order, whatever the hash seed."""
+
+import asyncio
+import heapq
+import itertools
+from collections import Counter, deque
+from typing import Any
+
+import pytest
+
+from happysim import (
+    Node,
+    World,
+    action,
+    always,
+    bfs,
+    check,
+    explore,
+    remote,
+    simulate,
+    spawn,
+)
+from happysim.spec import gate
+
+# Enough strings that the order of their hashes is almost never the sorted one.
+WORDS = [f"word{number:02}" for number in range(12)]
+CONSTANT = set(WORDS)
+
+
+class Words(set):
+    pass
+
+
+def looped(words):
+    found = []
+    for word in words:
+        found.append(word)
+    return found
+
+
+def popped(words):
+    left = set(words)
+    return [left.pop() for _ in words]
+
+
+def extended(words):
+    found = []
+    found.extend(words)
+    return found
+
+
+def added(words):
+    found = []
+    found += words
+    return found
+
+
+def unpacked(words):
+    first, *rest = words
+    return [first, *rest]
+
+
+READS = {
+    "loop": looped,
+    "pop": popped,
+    "extend": extended,
+    "+=": added,
+    "unpack": unpacked,
+    "list": lambda words: list(words),  # noqa: PLW0108
+    "star": lambda words: [*words],
+    "tuple": lambda words: list(tuple(words)),  # noqa: C414
+    "arguments": lambda words: (lambda _, *given: list(given))(0, *words),  # noqa: PLC3002
+    "ties": lambda words: sorted(words, key=len),
+    "keys": lambda words: list(dict.fromkeys(words)),
+    "join": lambda words: " ".join(words).split(),
+    "text": lambda words: f"{words}".split("'")[1::2],
+    "deque": lambda words: list(deque(words)),
+    "counter": lambda words: list(Counter(words)),
+    "heap": lambda words: heapq.nsmallest(11, words, key=len) + WORDS[-1:],
+    "chain": lambda words: list(itertools.chain(words)),
+}
+SETS = {
+    "set": lambda: set(WORDS),
+    "frozenset": lambda: frozenset(WORDS),
+    "comprehension": lambda: {word.lower() for word in WORDS},
+    "views": lambda: dict.fromkeys(WORDS).keys() - {"other"},
+    "constant": lambda: CONSTANT,
+    "subclass": lambda: Words(WORDS),
+}
+
+
+def misread():
+    """Return the reads that do not give the sorted order, or that change their set."""
+    wrong = []
+    for (kind, build), (name, read) in itertools.product(SETS.items(), READS.items()):
+        words = build()
+        if read(words) != WORDS or type(words) is not type(build()):
+            wrong.append(f"{name} of a {kind}")
+    return tuple(wrong)
+
+
+class Reader(Node):
+    wrong: tuple[str, ...] | None = None
+
+    @action(when=lambda self: self.wrong is None and next(iter(set(WORDS))) == WORDS[0])
+    def read(self, host):
+        self.wrong = misread()
+
+
+def reader():
+    return World.of(Reader("a"))
+
+
+def test_each_read_is_sorted_in_a_step():
+    assert reader().follow("act a read")["a"].wrong == ()
+
+
+def test_each_read_is_sorted_in_each_search():
+    for _ in range(2):
+        assert check(always(reader)(lambda world: not world["a"].wrong), by=bfs()).exhaustive
+
+
+def test_each_read_is_sorted_in_a_simulation():
+    assert simulate(reader(), until=10).world["a"].wrong == ()
+
+
+class Asked(Node):
+    @remote
+    def read(self, host) -> tuple[str, ...]:
+        return misread()
+
+
+def test_each_read_is_sorted_under_spawn():
+    async def main():
+        async with spawn(World.of(Asked("a"))) as cluster:
+            return await cluster.call("a", Asked.read())
+
+    assert asyncio.run(main()) == ()
+
+
+def test_other_code_keeps_the_order_of_python():
+    before = list(CONSTANT)
+    assert check(always(reader)(lambda world: list(CONSTANT) == before), by=bfs()).holds
+    assert list(CONSTANT) == before
+
+
+class Echo(Node):
+    @remote
+    def ping(self, host) -> str:
+        return self.name
+
+
+class Caller(Node):
+    heard: tuple[str, ...] = ()
+
+    async def on_start(self, host):
+        for peer in set(WORDS) - set(self.heard):
+            self.heard += (await host.call(peer, Echo.ping()),)
+        for peer in map(str, set(WORDS)):
+            self.heard += (await host.call(peer, Echo.ping()),)
+        for peer in [*set(WORDS)]:
+            self.heard += (await host.call(peer, Echo.ping()),)
+
+
+def test_a_loop_that_waits_is_sorted():
+    @always(lambda: World.of(Caller("a"), *map(Echo, WORDS)))
+    def is_sorted(world):
+        heard = list(world["a"].heard)
+        return heard == (WORDS * 3)[: len(heard)]
+
+    assert check(is_sorted, by=bfs()).exhaustive
+
+
+class Grower(Node):
+    @action
+    def grow(self, host):
+        words = set(WORDS)
+        for word in words:
+            words.add(word * 2)
+
+
+def test_a_set_that_grows_during_a_loop_raises():
+    verdict = check(always(lambda: World.of(Grower("a")))(lambda world: True), by=bfs())
+    assert "Set changed size" in verdict.reason
+
+
+class Ticket:
+    def __init__(self, number):
+        self.number = number
+
+
+class Drawer(Node):
+    takes_first: bool
+    number: Any = None
+
+    @action(when=lambda self: self.number is None)
+    def draw(self, host):
+        tickets = {Ticket(1), Ticket(2)}
+        if self.takes_first:
+            self.number = next(iter(tickets)).number > 0
+        else:
+            self.number = min(ticket.number for ticket in tickets)
+
+
+def drawer(takes_first):
+    return World.of(Drawer("a", takes_first))
+
+
+@pytest.mark.usefixtures("finer_steps")
+def test_objects_without_an_order_make_a_sample_that_says_where():
+    prop = always(drawer, takes_first=True)(lambda world: world["a"].number != 0)
+    report = explore(prop.scenario, prop, by=bfs())
+    assert report[prop].is_sampled
+    assert gate.passes(report, prop)
+    assert any("test_built_sets.py, line" in note for note in report.notes)
+    assert check(prop.over(drawer, takes_first=False), by=bfs()).exhaustive
