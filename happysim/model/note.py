@@ -154,7 +154,7 @@ class Note(str):
 # The `detail` of an assumption that all programs had one random value, and of the assumption that
 # each UUID was unique.
 SHARED_DRAW, UNIQUE_DRAWS = "shared random value", "unique random values"
-# The `detail` of a `SAMPLED` note that comes from no random draw, so that new values do not help.
+# The `detail` of a `SAMPLED` note for which a search tries no new random values.
 FEWER_ORDERS = "fewer orders"
 # The `detail` of an assumption under which a run may do what no real one does.
 MAY_ACCUSE = "may accuse"

@@ -128,6 +128,9 @@ def _pop(elements: set[Any]) -> Any:
     return first
 
 
+SET_POP_METHODS = _SET_POP, _pop
+
+
 def _fill_list(made: list[Any], *arguments: Any, **keywords: Any) -> None:
     if len(arguments) == 1:
         _show_to_sandbox(arguments[0])

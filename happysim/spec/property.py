@@ -29,10 +29,13 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from types import FunctionType
 from typing import Any, Final, NoReturn
 
 from happysim.content.wrong_calls import explained
+from happysim.model.adoption import unique_ids
+from happysim.model.adoption.id_watch import watching_ids
 from happysim.sandbox.rejecting_sandbox import property_sandbox
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.assertions.detection import checks_by_asserting, only_asserts
@@ -167,8 +170,11 @@ class Property(Traits):
             _notify_observers(self)
         if type(self.scenario) is FinerScenario and self._is_hidden(arguments):
             return FOUND if self.sort is Sort.EVENTUALLY or self.is_condition else GO_ON
+        watched = function
+        if unique_ids.are_drawn() and arguments and isinstance(arguments[0], World):
+            watched = partial(watching_ids, arguments[0].tables.processes[0].site, function)
         try:
-            answer = self.sandbox.run(function, *arguments)
+            answer = self.sandbox.run(watched, *arguments)
         except BaseException as error:
             return self.meaning_of_error(error, function, arguments)
         return self.meaning(answer, function, arguments)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import lru_cache
+from functools import lru_cache, partial
 from types import FrameType
 from typing import Any, TypeVar
 
 from happysim.content.names import Name
+from happysim.model.adoption.id_watch import watching_ids
+from happysim.model.adoption.set_orders import sees_order
 from happysim.model.note import assumption, unexplored
 from happysim.model.program_form import SET_ORDERS, Untried
 from happysim.model.site import Site
@@ -37,6 +39,8 @@ class HandlerSandbox(RejectingSandbox):
         self._site = site
 
     def run(self, function: Callable[..., _T], *args: Any) -> _T:
+        if self._site.ids.are_drawn:
+            function = partial(watching_ids, self._site, function)
         observer = self._site.observer
         if observer is None:
             return super().run(function, *args)
@@ -44,8 +48,6 @@ class HandlerSandbox(RejectingSandbox):
         return result
 
     def see_unsortable_set(self, caller: FrameType) -> None:
-        from happysim.model.adoption.set_orders import sees_order  # noqa: PLC0415 - rarely needed
-
         if sees_order(caller):
             text = f"a set of objects that cannot be sorted had one order ({place_of(caller)})"
             self._site.assumed.add(unexplored(text))

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any, ClassVar, NamedTuple, TypeVar
 
 from happysim.content.freeze import Frozen, thaw_attributes
+from happysim.model.adoption import unique_ids
 from happysim.model.adoption.adopted import assumed_of
 from happysim.model.adoption.adopted_sharing import lost_at_restart
 from happysim.model.caught_errors import watch_caught_errors
@@ -80,6 +81,8 @@ class NodeSetup(SiteOwner):
         self._compares_variables = bool(comparer_in(self.kind))
         if self._compares_constants:
             self.site.assumed.update(copy_doubts(self.kind, self.made_with, None))
+        if unique_ids.are_drawn() and unique_ids.has_ids(self.made_with):
+            self.site.ids.are_drawn = True
         # How often each handler or guard has run, and the actions that have been taken.
         self._calls: dict[Hashable, int] = {}
         self._actions_taken: set[str] = set()

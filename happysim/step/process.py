@@ -199,7 +199,10 @@ class NodeProcess(NodeFaults):
         self, state: NodeState, event: Event, name: str, picks: Picks
     ) -> HandlerResult:
         """Run the handler `name`, and now and then again, to check that it is deterministic."""
+        watches_ids = self.site.ids.are_drawn
         run = self._run_once(state, event, name, picks)
+        if self.site.ids.are_drawn and not watches_ids:  # It has drawn the first id of its world.
+            run = self._run_once(state, event, name, picks)
         if self._should_rerun(name):
             run_again = partial(self._run_once, state, event, name, picks)
             run = confirmed(self, name, run, run_again)

@@ -14,6 +14,7 @@ from typing import NamedTuple
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import DeterminismError, HappysimError, ProtocolError, is_error
+from happysim.model.adoption.id_watch import watching_ids
 from happysim.model.caught_errors import watch_caught_errors
 from happysim.model.commands import Rejected
 from happysim.model.message import freeze_message
@@ -211,7 +212,7 @@ class ScriptProcess:
         return known
 
     def _replay(self, answers: tuple[Frozen, ...], *, is_again: bool = False) -> Step:
-        return self._sandbox.run(self._run_again, answers, is_again)
+        return self._sandbox.run(watching_ids, self.site, self._run_again, answers, is_again)
 
     def _run_again(self, answers: tuple[Frozen, ...], is_again: bool) -> Step:
         before, live = self._latest.pop(is_again, ((), None))

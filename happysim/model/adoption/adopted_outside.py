@@ -452,6 +452,8 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         drawn = self.below(1 << 8 * length, is_token=True).to_bytes(length, "little")
         if self.watches_ids:
             unique_ids.register(drawn)
+            if self._site is not None:
+                self._site.ids.are_drawn = True
         return drawn
 
     @property

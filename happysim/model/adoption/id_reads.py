@@ -1,8 +1,8 @@
 """Observes the instructions that look inside a random id.
 
 A branch such as `request_id.startswith("00")` is taken for few ids, so a second value does not
-reveal it. While a call is repeated, each instruction of the user or a library that has an id as an
-operand is compared with a list of the operations that treat all ids alike.
+reveal it. So each instruction of the user or a library that has an id as an operand is compared
+with a list of the operations that treat all ids alike.
 """
 
 from __future__ import annotations
@@ -10,9 +10,11 @@ from __future__ import annotations
 import operator
 import string
 import sys
+import threading
 from collections import Counter, OrderedDict, deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dis import Instruction
 from functools import lru_cache, partial
 from io import BytesIO, StringIO
 from types import (
@@ -23,13 +25,18 @@ from types import (
     MethodType,
     SimpleNamespace,
 )
-from typing import Any
+from typing import Any, NamedTuple
 
+from happysim.model.adoption.id_formats import percent_cuts, spec_cuts, template_cuts
+from happysim.model.adoption.id_orders import IdOrders
 from happysim.model.adoption.set_orders import is_checked_code
 from happysim.model.adoption.unique_ids import mirrored
 from happysim.sandbox.cpython import ATOMS, instructions, is_in_c
+from happysim.sandbox.current_handler import place_of
 from happysim.sandbox.instruction_watch import InstructionWatch
 from happysim.sandbox.intercept import here
+from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.sandbox.stacks import is_supported, operands
 
 # Given the operands of an instruction, returns whether it may tell one id from another by value.
@@ -38,7 +45,7 @@ _TEXTS = (str, bytes)
 _HOLDERS = (list, tuple, dict, set, frozenset, deque, OrderedDict, bytearray, BytesIO, StringIO)
 # These store, format or encode their arguments.
 _NEUTRAL: tuple[Any, ...] = (
-    *(len, isinstance, repr, print, format, getattr, setattr, hasattr, next, object.__setattr__),
+    *(len, isinstance, repr, print, getattr, setattr, hasattr, next, object.__setattr__),
     *(type, str, bytes, bool, dict, SimpleNamespace, partial, operator.eq, operator.ne),
 )
 # These take an argument apart, and those compare the elements of one.
@@ -49,7 +56,12 @@ _NEUTRAL_PACKAGES = frozenset(
     {"collections", "copy", "dataclasses", "json", "logging", "_pickle", "queue", "typing", "uuid"}
 )
 # Methods of text, by what they do with an id in it.
-_CONVERTING = frozenset({"format", "join", "encode", "decode", "hex", "lower", "upper"})
+_CONVERTING = frozenset({"join", "encode", "decode", "hex", "lower", "upper"})
+_FORMATTING: dict[str, _Test] = {
+    "format": template_cuts,
+    "format_map": template_cuts,
+    "__format__": spec_cuts,
+}
 _SEARCHING = frozenset(
     {"split", "rsplit", "splitlines", "partition", "rpartition", "replace", "count"}
     | {"find", "rfind", "index", "rindex"}
@@ -61,7 +73,12 @@ _AT_END = frozenset({"endswith", "removesuffix"})
 _ALPHABETS = frozenset(string.hexdigits), frozenset(f"{string.ascii_letters}{string.digits}-_")
 # What a call has on the stack beside its arguments. Python 3.11 has them all before `PRECALL`.
 _BESIDE_ARGUMENTS = {"PRECALL": 2} if sys.version_info < (3, 12) else {"CALL": 2, "CALL_KW": 3}
+# From Python 3.14 on, a call with `*` has a slot for its keywords even if it has none.
+_HAS_KEYWORD_SLOT = sys.version_info >= (3, 14)
+# The flag of `FORMAT_VALUE`, before Python 3.13, for a format specification on the stack.
+_HAS_SPEC = 4
 _ITERATING = ("GET_ITER", "UNPACK_SEQUENCE", "UNPACK_EX", "LIST_EXTEND")
+_WITHOUT_PLACE = (Owner.GENERATED, Owner.PYTHON)
 # The methods of `UUID` that return or compare its number or a part of it.
 _NUMERIC = frozenset(
     {"__int__", "__lt__", "__le__", "__gt__", "__ge__", "node", "time", "time_low", "time_mid"}
@@ -69,67 +86,148 @@ _NUMERIC = frozenset(
 )
 
 
+class _Check(NamedTuple):
+    """How to check an instruction that has `size` operands.
+
+    `reads` tests for a look inside an id, and `orders` is the method of `IdOrders` for it.
+    """
+
+    size: int
+    reads: _Test | None
+    orders: _Test | None = None
+
+
+class _Watched(threading.local):
+    # Gets the frame that uses a drawn `UUID` as a number.
+    report_number: Callable[[FrameType], None] | None = None
+
+
+_WATCHED = _Watched()
+
+
 @contextmanager
-def reads_inside_ids() -> Iterator[list[str]]:
-    """Collect the names of the functions that look inside an id during the block."""
-    reads: list[str] = [] if is_supported() else ["any, because no frame can be read"]
+def reads_inside_ids(orders: IdOrders | None = None) -> Iterator[list[str]]:
+    """Collect the first place at which code looks inside an id during the block.
+
+    That is the code of an adopted object. With `orders`, it is that of a handler or a property.
+    """
+    places: list[str] = [] if is_supported() else ["anywhere, because no frame can be read"]
+
+    def is_watched() -> bool:
+        if places or here.sandbox is None:
+            return False
+        return orders is None or isinstance(here.sandbox, RejectingSandbox)
 
     def report(frame: FrameType) -> None:
-        if here.sandbox is not None and not reads:
-            count, test = _tests_in(frame.f_code)[frame.f_lasti]
-            if test(*operands(frame, count)):
-                reads.append(frame.f_code.co_name)
+        if is_watched() and _sees_value(frame, orders):
+            places.append(_place_of(frame))
 
-    with _watching_uuids(reads), _WATCH.reporting(report):
-        yield reads
+    def report_number(frame: FrameType) -> None:
+        if is_watched():
+            places.append(_place_of(frame))
+
+    with _watching_uuids(report_number), _WATCH.reporting(report):
+        yield places
+
+
+def _sees_value(frame: FrameType, orders: IdOrders | None) -> bool:
+    """Return whether the next instruction of `frame` may tell one id from another by value."""
+    check = _checks_in(frame.f_code)[frame.f_lasti]
+    if check.reads is None and orders is None:
+        return False
+    values = operands(frame, check.size)
+    if check.reads is not None and check.reads(*values):
+        return True
+    return orders is not None and check.orders is not None and check.orders(orders, frame, *values)
+
+
+def _place_of(frame: FrameType) -> str:
+    """Return the place of `frame`, or of its caller if it is generated code or Python's."""
+    while owner_of_file(frame.f_code.co_filename) in _WITHOUT_PLACE and frame.f_back is not None:
+        frame = frame.f_back
+    return place_of(frame)
 
 
 @contextmanager
-def _watching_uuids(reads: list[str]) -> Iterator[None]:
-    """Append to `reads` the functions that use a `UUID` as a number."""
-    kind = getattr(sys.modules.get("uuid"), "UUID", None)
-    if kind is None or "__getattribute__" in vars(kind):
-        yield
-        return
-
-    def read(uuid: Any, name: str) -> Any:
-        if name == "int" and here.sandbox is not None:
-            reader = sys._getframe(1)
-            if reader.f_code.co_name in _NUMERIC or is_checked_code(reader):
-                reads.append(reader.f_code.co_name)
-        return object.__getattribute__(uuid, name)
-
-    kind.__getattribute__ = read
+def _watching_uuids(report: Callable[[FrameType], None]) -> Iterator[None]:
+    """Call `report` with each frame that uses a drawn `UUID` as a number."""
+    kind: Any = getattr(sys.modules.get("uuid"), "UUID", None)
+    is_first = kind is not None and "__getattribute__" not in vars(kind)
+    outer = _WATCHED.report_number
+    _WATCHED.report_number = report
+    if is_first:
+        kind.__getattribute__ = _attribute_of_uuid
     try:
         yield
     finally:
-        del kind.__getattribute__
+        _WATCHED.report_number = outer
+        if is_first:
+            del kind.__getattribute__
+
+
+def _attribute_of_uuid(uuid: Any, name: str) -> Any:
+    value = object.__getattribute__(uuid, name)
+    if name == "int" and _WATCHED.report_number is not None and _has_id(value):
+        reader = sys._getframe(1)
+        if reader.f_code.co_name in _NUMERIC or is_checked_code(reader):
+            _WATCHED.report_number(reader)
+    return value
 
 
 @lru_cache(maxsize=4096)
-def _tests_in(code: CodeType) -> dict[int, tuple[int, _Test]]:
-    """Return the number of operands and the test of the instructions of `code`, by offset."""
-    tests: dict[int, tuple[int, _Test]] = {}
-    call_test = partial(_call_reads, code.co_name == "__hash__")
-    for step in instructions(code):
-        if step.opname in _BESIDE_ARGUMENTS:
-            tests[step.offset] = step.argval + _BESIDE_ARGUMENTS[step.opname], call_test
-        elif step.opname == "BINARY_SUBSCR":
-            tests[step.offset] = 2, _part_reads
-        elif step.opname == "BINARY_SLICE":
-            tests[step.offset] = 3, _slice_reads
-        elif step.opname == "CONTAINS_OP":
-            tests[step.offset] = 2, _search_reads
-        elif step.opname == "BINARY_OP":
-            tests[step.offset] = 2, _has_numeric_id
-        elif step.opname == "COMPARE_OP" and step.argval not in ("==", "!="):
-            tests[step.offset] = 2, _comparison_reads
-        elif step.opname in _ITERATING:
-            tests[step.offset] = 1, _has_id
-    return tests
+def _checks_in(code: CodeType) -> dict[int, _Check]:
+    """Return the checks of the instructions of `code`, by offset."""
+    checks = ((step.offset, _check_of(step, code)) for step in instructions(code))
+    return {offset: check for offset, check in checks if check is not None}
 
 
-_WATCH = InstructionWatch(_tests_in)
+def _check_of(step: Instruction, code: CodeType) -> _Check | None:
+    name = step.opname
+    if name in _BESIDE_ARGUMENTS:
+        return _call_check(step.argval + _BESIDE_ARGUMENTS[name], _plain_call, code)
+    if name == "CALL_FUNCTION_EX":
+        has_keywords = _HAS_KEYWORD_SLOT or (step.arg or 0) & 1
+        return _call_check(4 if has_keywords else 3, _unpacking_call, code)
+    if name == "COMPARE_OP" and step.argval not in ("==", "!="):
+        return _Check(2, _comparison_reads, IdOrders.in_comparison)
+    if name == "BINARY_OP":
+        return _Check(2, _remainder_reads if step.argrepr in ("%", "%=") else _has_numeric_id)
+    if name == "FORMAT_WITH_SPEC" or (name == "FORMAT_VALUE" and (step.arg or 0) & _HAS_SPEC):
+        is_converted = name == "FORMAT_VALUE" and (step.arg or 0) & ~_HAS_SPEC
+        return _Check(2, _converted_spec_cuts if is_converted else spec_cuts)
+    return _PLAIN_CHECKS.get(name)
+
+
+def _call_check(size: int, call_in: Callable[..., list[Any]], code: CodeType) -> _Check:
+    """Return the check of a call in `code`. `call_in` gives its function and arguments."""
+
+    def reads(*slots: Any) -> bool:
+        return _call_reads(code.co_name == "__hash__", *call_in(*slots))
+
+    def orders(seen: IdOrders, frame: FrameType, *slots: Any) -> bool:
+        return seen.in_call(frame, *call_in(*slots))
+
+    return _Check(size, reads, orders)
+
+
+def _plain_call(*slots: Any) -> list[Any]:
+    return [value for value in slots if value is not ...]
+
+
+def _unpacking_call(*slots: Any) -> list[Any]:
+    values = _plain_call(*slots)
+    call = values[:1]
+    for given in values[1:]:
+        if type(given) is dict:
+            call += given.values()
+        elif type(given) in _SEQUENCES:
+            call += given
+        else:  # It is spread like the argument of `tuple`.
+            return [tuple, given]
+    return call
+
+
+_WATCH = InstructionWatch(_checks_in)
 
 
 def _has_id(*values: Any) -> bool:
@@ -138,6 +236,15 @@ def _has_id(*values: Any) -> bool:
 
 def _has_numeric_id(*values: Any) -> bool:
     return _has_id(*(value for value in values if type(value) is int))
+
+
+def _remainder_reads(left: Any, right: Any) -> bool:
+    return _has_numeric_id(left, right) or percent_cuts(left, right)
+
+
+def _converted_spec_cuts(value: Any, spec: Any) -> bool:
+    """Like `spec_cuts`, for a `value` that the instruction first turns into text."""
+    return type(spec) is str and template_cuts(f"{{:{spec}}}", value)
 
 
 def _comparison_reads(left: Any, right: Any) -> bool:
@@ -204,9 +311,8 @@ def _as_str(text: str | bytes) -> str:
     return text if isinstance(text, str) else text.decode("latin-1")
 
 
-def _call_reads(is_in_hash: bool, *slots: Any) -> bool:
-    """Return whether the call with these stack `slots` gives an id to code that is not listed."""
-    values = [value for value in slots if value is not ...]
+def _call_reads(is_in_hash: bool, *values: Any) -> bool:
+    """Return whether a call gives an id to unlisted code, which is the first of `values`."""
     if not values:
         return True
     callee, *arguments = values
@@ -219,14 +325,17 @@ def _call_reads(is_in_hash: bool, *slots: Any) -> bool:
     if type(callee) is BuiltinFunctionType and issubclass(type(callee.__self__), _TEXTS + _HOLDERS):
         arguments.insert(0, callee.__self__)
         owner = type(callee.__self__)
+    if callee is format or (owner is str and callee.__name__ in _FORMATTING):
+        cuts = _FORMATTING[callee.__name__] if owner is str else spec_cuts
+        return bool(arguments) and cuts(*arguments)
     if any(callee is listed for listed in _ORDERING) and any(map(_has_bound_on_id, arguments)):
         return True
     if not _has_id(*arguments):
         return False
-    if any(callee is listed for listed in _SPREADING):
+    # From Python 3.15 on, a generator expression gets the iterable itself.
+    is_generator = type(callee) is FunctionType and callee.__name__ == "<genexpr>"
+    if is_generator or any(callee is listed for listed in _SPREADING):
         return True
-    if type(callee) is FunctionType and callee.__name__ == "<genexpr>":
-        return True  # From Python 3.15 on, it gets the iterable itself.
     if owner in _TEXTS:
         return _method_reads(callee.__name__, *arguments)
     return not (_is_neutral(callee) or (owner is not None and issubclass(owner, _HOLDERS)))
@@ -263,3 +372,13 @@ def _is_neutral(callee: Any) -> bool:
         return True
     is_compiled = type(callee) is BuiltinFunctionType or (is_class and is_in_c(callee))
     return not is_compiled and package not in sys.stdlib_module_names
+
+
+# By the name of an instruction whose argument does not matter.
+_PLAIN_CHECKS = {
+    **dict.fromkeys(_ITERATING, _Check(1, _has_id, IdOrders.in_loop)),
+    **dict.fromkeys(("RETURN_VALUE", "YIELD_VALUE"), _Check(1, None, IdOrders.in_result)),
+    "BINARY_SUBSCR": _Check(2, _part_reads),
+    "BINARY_SLICE": _Check(3, _slice_reads),
+    "CONTAINS_OP": _Check(2, _search_reads),
+}

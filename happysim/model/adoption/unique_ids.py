@@ -7,8 +7,10 @@ recognized as a number, and inside text or bytes in its usual forms or a prefix 
 from __future__ import annotations
 
 import base64
+import gc
 from collections.abc import Iterator
 from functools import lru_cache
+from types import FrameType, FunctionType, GeneratorType, ModuleType
 from typing import Any
 
 from happysim.content.snapshots.snapshot import Snapshot
@@ -16,6 +18,12 @@ from happysim.content.snapshots.snapshot import Snapshot
 # A shorter prefix of an id could occur in other text by chance.
 _PREFIX = 8
 _UUID_BYTES = 16
+# A value that leads to more objects than this is taken to hold an id.
+_OBJECTS_MAX = 10_000
+# These hold no data that a function in C would read.
+_CODE = (type, ModuleType, FunctionType, GeneratorType, FrameType)
+# Unique among live objects, like `id`, which the check for determinism replaces.
+_address = object.__hash__
 # The mirror image of each id as a number. Ids depend only on who draws them, so these stay few.
 _NUMBERS: dict[int, int] = {}
 # By prefix: each text of an id, with that of its mirror image.
@@ -71,6 +79,24 @@ def has_ids(tree: Any) -> bool:
 @lru_cache(maxsize=4096)
 def _snapshot_has_ids(snapshot: Snapshot) -> bool:
     return has_ids(snapshot.tree)
+
+
+def holds_id(value: Any) -> bool:
+    """Return whether the live object `value` may lead to an id. None of its code is called."""
+    pending = [value]
+    seen: dict[int, Any] = {}
+    while pending and len(seen) < _OBJECTS_MAX:
+        part = pending.pop()
+        kind = type(part)
+        if kind in (int, str, bytes):
+            if mirrored(part) != part:
+                return True
+        elif not issubclass(kind, _CODE) and _address(part) not in seen:
+            seen[_address(part)] = part
+            pending += gc.get_referents(part)
+            if issubclass(kind, dict):  # The collector skips keys that are strings.
+                pending += dict.keys(part)
+    return bool(pending)
 
 
 def mirrored(atom: Any) -> Any:

@@ -11,10 +11,25 @@ from weakref import WeakSet, ref
 
 from happysim.errors import DeterminismError
 from happysim.model.draws import TOKEN_BITS
-from happysim.model.note import UNIQUE_DRAWS, approximation, assumption, doubt, sampled
-from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
+from happysim.model.note import (
+    FEWER_ORDERS,
+    UNIQUE_DRAWS,
+    approximation,
+    assumption,
+    doubt,
+    sampled,
+)
+from happysim.programs.frames import (
+    callers,
+    driver_calling,
+    is_aside,
+    own_caller,
+    package_of,
+    place,
+)
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.patches import Patches
+from happysim.programs.library import library_of
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.shims import set_order, text_hashes
 from happysim.programs.shims.draw_sites import StepDraws
@@ -36,6 +51,9 @@ from happysim.sandbox.virtual_system import FIRST_PID, OUTCOMES_MAX, VirtualSyst
 _WIDE_DRAWS_MAX = 3
 # Its workers start by `Thread.start`, which is emulated.
 _SUBMIT = "ThreadPoolExecutor.submit"
+_DRAWS_OF_IDS = frozenset(
+    {"os.urandom", "os.getrandom", "uuid.uuid1", "uuid.uuid4", "uuid.uuid6", "uuid.uuid7"}
+)
 _IGNORES_FAKE_TIME = doubt(
     approximation(
         "the program read its virtual clock, which freezegun and time-machine do not stop or move",
@@ -159,6 +177,8 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         except Exception as error:
             reject_if_accident(self.loop, error)
             raise
+        if reach.name in _DRAWS_OF_IDS:
+            self._note_id()
         if reach.name == "Random.seed" and self.loop.config.draws.by_site:
             redirect(real.__self__)  # type: ignore[attr-defined]
         return super().answer(reach, real, *args, **kwargs) if found is NotImplemented else found
@@ -228,6 +248,19 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         if not (self.loop.is_over or self.is_replayed):
             at = place(own_caller(config.ownership))
             config.notes.gaps.add(sampled(f"program {config.name} {what} ({at})"))
+
+    def _note_id(self) -> None:
+        """Make the result a sample, because the program can do anything with the id that it draws.
+
+        An id may go through a socket, C code or a database, so its uses cannot be observed.
+        """
+        config = self.loop.config
+        if self.loop.is_over or self.is_replayed or "chance" in config.allows:
+            return
+        if not library_of(driver_calling()).draws_only_tokens:
+            at = place(own_caller(config.ownership))
+            text = f"only one value was tried for a UUID or a token ({at})"
+            config.notes.gaps.add(sampled(text, "one value per UUID", detail=FEWER_ORDERS))
 
     def serial(self) -> int:
         """Return how many unique values, such as UUIDs, this run has drawn so far."""

@@ -1,5 +1,6 @@
 """A random id leaves a proof only if an unmodified object uses it as nothing but an identity."""
 
+import heapq
 import json
 import logging
 import operator
@@ -15,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from happysim import Node, World, action, adopt, always, bfs, check, explore
+from happysim import Node, World, action, adopt, always, bfs, check, explore, remote
 from happysim.sans_io import Timeout, connect
 from happysim.spec import gate
 from happysim.trace.file.format import dumps
@@ -68,6 +69,15 @@ RARE = {
     "rare checksum": ("hex", lambda own, other: zlib.crc32(other.encode()) % 1000 == 0),
     "field": ("uuid", lambda own, other: other.time_low % 1000 == 0),
     "hash": ("uuid", lambda own, other: hash(other) % 1000 == 0),
+    "precision": ("hex", lambda own, other: f"{other:.3}" == "000"),
+    "precision of a text": ("uuid", lambda own, other: f"{other!s:.{3}}" == "000"),
+    "precision after a label": ("short", lambda own, other: format(other, ".8") == "req-0000"),
+    "percent": ("hex", lambda own, other: "%.4s" % other == "0000"),  # noqa: UP031
+    "percent by name": ("uuid", lambda own, other: "%(id).4s" % {"id": other} == "0000"),  # noqa: UP031
+    "template": ("uuid", lambda own, other: "{!s:.3}".format(other) == "000"),  # noqa: UP032
+    "item in a template": ("hex", lambda own, other: "{0[0]}{0[1]}".format(other) == "00"),  # noqa: UP032
+    "template of a dict": ("hex", lambda own, other: "{id:.3}".format_map({"id": other}) == "000"),
+    "unpacked": ("hex", lambda own, other: "{id:.3}".format(**{"id": other}) == "000"),  # noqa: PIE804
     "new id": ("uuid", lambda own, other: uuid.uuid4().hex.startswith("000")),
 }
 
@@ -98,8 +108,28 @@ ALIKE = {
     "above nothing": ("hex", lambda own, other: (1, other) < (1, "") or not max([other, ""])),
     "among labels": ("short", lambda own, other: min([other, "admin"]) == other),
     "counted whole": ("hex", lambda own, other: Counter([own, other])[own] > 1),
+    "padded": ("hex", lambda own, other: f"{other:>40} {0.5:.1f} {'label':.3}" == own),
+    "beside a float": ("uuid", lambda own, other: "%s %.1f" % (other, 0.5) == own),  # noqa: UP031
+    "in a template": ("hex", lambda own, other: "{} {:.1f}".format(other, 0.5) == own),  # noqa: UP032
+    "by another key": ("hex", lambda own, other: max([own, other], key=lambda _: 0) == other),
+    "any of a set": ("hex", lambda own, other: any(one == "" for one in {own, other})),
+    "longest": ("hex", lambda own, other: max(len(one) for one in (own, other)) == 0),
 }
-WINS |= {name: wins for name, (_, wins) in (RARE | ALIKE).items()}
+# Outside an adopted object, any sorting of ids makes a sample.
+AMONG_OTHER_TEXT = ("above nothing", "among labels")
+ORDERS = {
+    "less": ("uuid", lambda own, other: own < other),
+    "less in a tuple": ("hex", lambda own, other: (1, own) < (1, other)),
+    "greatest": ("hex", lambda own, other: max(own, other) == own),
+    "sorted keys": ("hex", lambda own, other: sorted({own: 1, other: 2})[0] == own),
+    "by a key": ("hex", lambda own, other: min([0, 1], key=lambda at: (own, other)[at])),
+    "of a generator": ("hex", lambda own, other: min(one for one in (own, other)) == own),
+    "heap": ("hex", lambda own, other: heapq.heappushpop([(1, own)], (1, other))[1] == own),
+    "first of a set": ("hex", lambda own, other: next(iter({own, other})) == own),
+    "loop over a set": ("hex", lambda own, other: next(one for one in {own, other}) == own),
+    "popped": ("hex", lambda own, other: {own, other}.pop() == own),
+}
+WINS |= {name: wins for name, (_, wins) in (RARE | ALIKE | ORDERS).items()}
 
 
 class Bidder:
@@ -252,3 +282,87 @@ def test_an_id_that_another_process_has_drawn_leaves_no_proof():
     ledger = pickle.loads(pickle.dumps(adopt(Ledger)))
     prop = always(lambda: World.of(Clerk("a", ledger)))(lambda w: w["a"].ledger.count() <= 2)
     assert check(prop, by=bfs()).is_sampled
+
+
+class Teller(Node):
+    """Gets ids from an adopted object, and uses them in its own handler."""
+
+    mint: Any
+    form: str
+    wins: str
+    own: Any = None
+    other: Any = None
+    has_lost: bool = False
+
+    @action(when=lambda self: self.own is None)
+    def draw(self, host):
+        self.own = self.mint.draw(self.form)
+        self.other = self.mint.draw(self.form)
+        if self.wins:
+            self.has_lost = bool(WINS[self.wins](self.own, self.other))
+
+
+class Mint:
+    def draw(self, form):
+        return IDS[form]()
+
+
+def bank(form, wins=""):
+    return World.of(Teller("a", adopt(Mint), form, wins))
+
+
+def report_on(where, form, wins):
+    """Return a property that holds, and its report, if a handler or the property calls `wins`."""
+
+    def holds(world):
+        teller = world["a"]
+        if where == "property" and teller.own is not None:
+            WINS[wins](teller.own, teller.other)
+        return teller.own is None or teller.own != teller.other
+
+    prop = always(bank, form=form, wins=wins if where == "handler" else "")(holds)
+    return prop, explore(prop.scenario, prop, by=bfs())
+
+
+@pytest.mark.parametrize("where", ["handler", "property"])
+@pytest.mark.parametrize("wins", [name for name in RARE | ORDERS if name != "new id"])
+def test_a_look_inside_an_id_outside_its_object_makes_a_sample(where, wins):
+    prop, report = report_on(where, (RARE | ORDERS)[wins][0], wins)
+    assert report[prop].is_sampled
+    assert gate.passes(report, prop)
+    assert any("random id" in note and ", line " in note for note in report.notes)
+
+
+@pytest.mark.parametrize("where", ["handler", "property"])
+@pytest.mark.parametrize("wins", [name for name in ALIKE if name not in AMONG_OTHER_TEXT])
+def test_an_identity_outside_its_object_leaves_the_proof(where, wins):
+    prop, report = report_on(where, ALIKE[wins][0], wins)
+    assert report[prop].exhaustive
+
+
+class Sender(Node):
+    mint: Any
+
+    def on_start(self, host):
+        host.send("b", Judge.judge(self.mint.draw("hex")))
+
+
+class Judge(Node):
+    id: str = ""
+    has_lost: bool = False
+
+    @remote
+    def judge(self, host, given: str) -> None:
+        self.id = given
+
+    @action(when=lambda self: self.id.startswith("000"))
+    def lose(self, host):
+        self.has_lost = True
+
+
+def test_the_guard_of_a_node_without_adopted_objects_is_seen():
+    @always(lambda: World.of(Sender("a", adopt(Mint)), Judge("b")))
+    def never_loses(world):
+        return not world["b"].has_lost
+
+    assert check(never_loses, by=bfs()).is_sampled
