@@ -16,7 +16,6 @@ import sys
 import tempfile
 import threading
 import time
-import uuid
 from contextlib import closing
 from datetime import datetime
 from pathlib import Path
@@ -95,7 +94,6 @@ def reads_clocks():
     time.sleep(1)
     assert datetime.now().astimezone() > before
     assert time.localtime().tm_year == before.year
-    assert uuid.uuid4() != uuid.uuid4()
 
 
 async def reads_files():

@@ -13,7 +13,6 @@ import random
 import socket
 import sys
 import time
-import uuid
 from types import SimpleNamespace
 
 import pytest
@@ -250,7 +249,6 @@ async def looks_at_clocks():
     await asyncio.sleep(2)
     assert time.monotonic() - began == 2
     assert datetime.datetime.now() - day == datetime.timedelta(seconds=2)
-    assert uuid.uuid4() != uuid.uuid4()
 
 
 def test_the_clocks_of_a_program_are_its_own() -> None:

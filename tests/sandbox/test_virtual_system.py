@@ -223,7 +223,7 @@ def test_time_based_uuids_of_a_program_have_its_time_and_grow() -> None:
         assert {(each.version, each.variant) for each in made} == {(1, uuid.RFC_4122)}
         assert (made[2].node, made[2].clock_seq) == (7, 9)
 
-    assert check(always(World.of(program("p", main)))(lambda world: True)).holds
+    assert check(always(World.of(program("p", main), allows=["chance"]))(lambda world: True)).holds
 
 
 class Picker:
