@@ -4,6 +4,9 @@ From Python 3.13 on, a list copies the table of a set directly: in `[*a_set]`, `
 `a_list += a_set`, `extend`, `list` and `sorted`. So `sys.monitoring` stops before those
 instructions, and their operands are read. Other instructions, and code that has none of these, run
 at full speed.
+
+A stop takes as long as a short handler. So an instruction is dropped when it reads anything but a
+set, until a handler builds or reads one. From then on all are observed.
 """
 
 from __future__ import annotations
@@ -26,6 +29,10 @@ _FUNCTIONS = ("extend", "list", "sorted")
 # What a call has on the stack beside its arguments.
 _BESIDE_ARGUMENTS = {"CALL": 2, "CALL_KW": 3}
 _LITERALS = ("LOAD_CONST", "LOAD_SMALL_INT", "BUILD_LIST", "BUILD_TUPLE", "BUILD_STRING")
+# The operators of a dict's `keys` give sets.
+_BUILDING_NAMES = frozenset({"set", "frozenset", "keys"})
+_BUILD_SET = dis.opmap["BUILD_SET"]
+_CHECKED = (Owner.USER, Owner.LIBRARY)
 _SET_ADDRESSES = id(set), id(frozenset)
 # Unique among live objects, like `id`, but it calls no audit hook.
 _address = object.__hash__
@@ -50,8 +57,11 @@ class DirectReads:
     def __init__(self, report: Callable[[Any, FrameType], None]) -> None:
         self._report = report
         self._tool: int | None = None
+        self._observes_all = False
         # By address: the code that is observed, and its reads by offset.
         self._observed: dict[int, tuple[CodeType, dict[int, _Read]]] = {}
+        # The addresses of those that may build a set.
+        self._builders: set[int] = set()
 
     def start(self) -> None:
         """Observe until `stop`. Each such switch instruments all code again."""
@@ -63,27 +73,49 @@ class DirectReads:
         _MONITORING.register_callback(tool, events.INSTRUCTION, self._on_instruction)
         _MONITORING.set_events(tool, _MONITORING.get_events(tool) | events.PY_START)
 
+    def observe_all(self) -> None:
+        """Observe each possible read until `stop`, also those that were dropped."""
+        if self._observes_all or self._tool is None:
+            return
+        self._observes_all = True
+        for code, _ in list(self._observed.values()):
+            _MONITORING.set_local_events(self._tool, code, 0)
+            monitor_instructions(self._tool, code)
+
     def stop(self) -> None:
         tool = self._tool
         if tool is None:
             return
         _MONITORING.set_events(tool, _MONITORING.get_events(tool) & ~_MONITORING.events.PY_START)
         for code, _ in list(self._observed.values()):
+            # This also undoes DISABLE, which could otherwise hide the code from the next check.
             _MONITORING.set_local_events(tool, code, 0)
         self._observed.clear()
+        self._builders.clear()
+        self._tool = None
+        self._observes_all = False
         for elements, _ in list(_REDIRECTED.values()):  # Their instruction has failed.
             _restore(elements)
 
     def _on_start(self, code: CodeType, offset: int) -> Any:
-        if _address(code) in self._observed:
-            return None  # DISABLE could outlast this check, and hide the code from the next.
-        is_checked = owner_of_file(code.co_filename) in (Owner.USER, Owner.LIBRARY)
-        if not (is_checked and _may_read(code) and (reads := _possible_reads(code))):
-            return _MONITORING.DISABLE
-        self._observed[_address(code)] = code, reads
-        assert self._tool is not None
-        monitor_instructions(self._tool, code)
-        return None
+        address = _address(code)
+        if address not in self._observed:
+            self._add(code)
+        if address in self._builders and not self._observes_all:
+            if not is_in_handler():
+                return None
+            self.observe_all()
+        return _MONITORING.DISABLE
+
+    def _add(self, code: CodeType) -> None:
+        if self._tool is None or owner_of_file(code.co_filename) not in _CHECKED:
+            return
+        if _may_build_set(code):
+            self._builders.add(_address(code))
+        reads = _possible_reads(code)
+        if reads or _address(code) in self._builders:
+            self._observed[_address(code)] = code, reads
+            monitor_instructions(self._tool, code)
 
     def _on_instruction(self, code: CodeType, offset: int) -> Any:
         observed = self._observed.get(_address(code))
@@ -92,15 +124,23 @@ class DirectReads:
         read = observed[1].get(offset)
         if read is None:
             return _MONITORING.DISABLE
-        sandbox = here.sandbox
-        if not (here.sorts_sets if sandbox is None else sandbox.intercepts_sets):
+        if self._observes_all and here.sandbox is None and not here.sorts_sets:
             return None
         frame = sys._getframe(1)
-        if class_address_in(frame, read.slot) in _SET_ADDRESSES:
-            values = operands(frame, read.size)
-            if read.size == 1 or _fills_list(values[0]):
-                self._report(values[read.place], frame)
+        if class_address_in(frame, read.slot) not in _SET_ADDRESSES:
+            return None if self._observes_all else _MONITORING.DISABLE
+        if is_in_handler():
+            self.observe_all()
+        values = operands(frame, read.size)
+        if read.size == 1 or _fills_list(values[0]):
+            self._report(values[read.place], frame)
         return None
+
+
+def is_in_handler() -> bool:
+    """Return whether the running code is to iterate over built-in sets in sorted order."""
+    sandbox = here.sandbox
+    return here.sorts_sets if sandbox is None else sandbox.sorts_sets
 
 
 def redirect_next_read(elements: Any, iterate: Callable[[Any], Iterator[Any]]) -> None:
@@ -137,6 +177,10 @@ def _fills_list(first: Any) -> bool:
     if issubclass(type(first), list):
         return bool(type(first).__iadd__ is list.__iadd__)
     return first is sorted or first is list or first is list.extend
+
+
+def _may_build_set(code: CodeType) -> bool:
+    return not _BUILDING_NAMES.isdisjoint(code.co_names) or _BUILD_SET in code.co_code[::2]
 
 
 def _possible_reads(code: CodeType) -> dict[int, _Read]:

@@ -65,8 +65,6 @@ class Sandbox:
     reverses_sets = False
     # Whether the code iterates over built-in sets in sorted order; see `set_reads.py`.
     sorts_sets = False
-    # False if it neither sorts built-in sets nor needs to see them.
-    intercepts_sets = True
     # Whether the code gets the real time, although nobody has declared that to be harmless.
     has_real_clocks = False
     # If the code is a scenario's function: that function and its arguments.

@@ -23,7 +23,7 @@ from happysim.sandbox.cpython import (
     attribute_writer,
     is_in_c,
 )
-from happysim.sandbox.direct_set_reads import DirectReads, redirect_next_read
+from happysim.sandbox.direct_set_reads import DirectReads, is_in_handler, redirect_next_read
 from happysim.sandbox.intercept import apply_patches, here
 from happysim.sandbox.patching import CALLS, PATCHES, Patch
 from happysim.sandbox.stacks import IN_PLACE_OF_C
@@ -64,11 +64,6 @@ def sorting_sets() -> Iterator[None]:
         here.sorts_sets = before
 
 
-def _is_in_handler() -> bool:
-    sandbox = here.sandbox
-    return here.sorts_sets if sandbox is None else sandbox.sorts_sets
-
-
 def _has_order_to_see(elements: Any) -> bool:
     """Return whether `elements` is a set of several elements that has Python's order."""
     kind = type(elements)
@@ -80,7 +75,7 @@ def _has_order_to_see(elements: Any) -> bool:
 
 def _sorted_iterator(elements: Any) -> Iterator[Any] | None:
     """Return a sorted iterator over `elements`, if a handler has called the calling method."""
-    if not (_is_in_handler() and _has_order_to_see(elements)):
+    if not (is_in_handler() and _has_order_to_see(elements)):
         return None
     caller = sys._getframe(2)
     module = str(caller.f_globals.get("__name__"))
@@ -157,7 +152,7 @@ def _text(elements: Any) -> str:
 
 
 def _before_direct_read(elements: Any, caller: FrameType) -> None:
-    if _is_in_handler():
+    if is_in_handler():
         redirect_next_read(elements, _iterate)
     elif SET_SLOTS.is_entered:
         _show_to_sandbox(elements, caller)
@@ -175,6 +170,17 @@ if LISTS_READ_SETS_DIRECTLY:
     IN_PLACE_OF_C.add(_fill_list.__code__)
 
 
+_DIRECT_READS = DirectReads(_before_direct_read)
+
+
+class _ObservingSlots(PythonSlots):
+    def __enter__(self) -> None:
+        if PATCHES.level < CALLS:
+            apply_patches()
+        _DIRECT_READS.observe_all()
+        super().__enter__()
+
+
 class _SetMethods:
     """Keeps `_METHODS` in place, for as long as they have a holder."""
 
@@ -183,7 +189,6 @@ class _SetMethods:
         self._lock = threading.RLock()
         self._patches = [_patch_of(kind, name, ours) for (kind, name), ours in _METHODS.items()]
         self._slots = PythonSlots((kind, name) for kind, name in _METHODS if name.startswith("__"))
-        self._direct_reads = DirectReads(_before_direct_read)
 
     def is_held_by(self, holder: object) -> bool:
         return holder in self.holders
@@ -206,10 +211,10 @@ class _SetMethods:
             patch.apply()
         self._slots.__enter__()
         if LISTS_READ_SETS_DIRECTLY:
-            self._direct_reads.start()
+            _DIRECT_READS.start()
 
     def _undo(self) -> None:
-        self._direct_reads.stop()
+        _DIRECT_READS.stop()
         self._slots.__exit__()
         for patch in self._patches:
             patch.undo()
@@ -238,7 +243,7 @@ def _write_for_subclasses(write: Callable[[Any], None], base: type, name: str, m
 
 # Entered while a program or an adopted object runs, whose sandbox then sees each read. That slows
 # each call of `list`.
-SET_SLOTS = PythonSlots([(list, "__init__")] if LISTS_READ_SETS_DIRECTLY else [])
+SET_SLOTS = _ObservingSlots([(list, "__init__")] if LISTS_READ_SETS_DIRECTLY else [])
 SET_METHODS = _SetMethods()
 PATCHES.add(
     SET_METHODS,

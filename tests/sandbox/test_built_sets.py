@@ -171,6 +171,42 @@ def test_a_loop_that_waits_is_sorted():
     assert check(is_sorted, by=bfs()).exhaustive
 
 
+def copied(items):
+    return list(items)
+
+
+def built():
+    return {*WORDS}
+
+
+class Copier(Node):
+    copies: int = 0
+    last: tuple[str, ...] = ()
+
+    @action(when=lambda self: self.copies < 3)
+    def copy(self, host):
+        self.copies += 1
+        self.last = tuple(copied(built() if self.copies == 3 else WORDS))
+
+
+def test_a_read_that_has_met_only_lists_is_sorted_in_each_check():
+    prop = always(lambda: World.of(Copier("a")))(lambda w: w["a"].last in ((), tuple(WORDS)))
+    for _ in range(3):
+        assert check(prop.over(lambda: World.of(Copier("a"))), by=bfs()).exhaustive
+
+
+class Constant(Node):
+    last: tuple[str, ...] = ()
+
+    @action
+    def copy(self, host):
+        self.last = tuple(copied(CONSTANT))
+
+
+def test_a_constant_is_sorted_if_no_handler_builds_a_set():
+    assert World.of(Constant("a")).follow("act a copy")["a"].last == tuple(WORDS)
+
+
 class Grower(Node):
     @action
     def grow(self, host):
