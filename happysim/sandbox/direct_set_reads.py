@@ -149,7 +149,8 @@ def redirect_next_read(elements: Any, iterate: Callable[[Any], Iterator[Any]]) -
     Only a set of the exact class is read directly, so it belongs to a subclass until then.
     """
     _REDIRECTED[_address(elements)] = elements, iterate
-    overwrite_class(elements, _subclass_of(type(elements)))
+    base: Any = type(elements)
+    overwrite_class(elements, _subclass_of(base))
 
 
 class _Redirected:

@@ -212,7 +212,8 @@ class ScriptProcess:
         return known
 
     def _replay(self, answers: tuple[Frozen, ...], *, is_again: bool = False) -> Step:
-        return self._sandbox.run(watching_ids, self.site, self._run_again, answers, is_again)
+        step: Step = self._sandbox.run(watching_ids, self.site, self._run_again, answers, is_again)
+        return step
 
     def _run_again(self, answers: tuple[Frozen, ...], is_again: bool) -> Step:
         before, live = self._latest.pop(is_again, ((), None))
