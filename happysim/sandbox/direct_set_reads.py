@@ -33,6 +33,11 @@ _LITERALS = ("LOAD_CONST", "LOAD_SMALL_INT", "BUILD_LIST", "BUILD_TUPLE", "BUILD
 _BUILDING_NAMES = frozenset({"set", "frozenset", "keys"})
 _BUILD_SET = dis.opmap["BUILD_SET"]
 _CHECKED = (Owner.USER, Owner.LIBRARY)
+_ADD_IN_PLACE = next(
+    bytes([step.opcode, step.arg or 0])
+    for step in dis.get_instructions("a += b")
+    if step.opname == "BINARY_OP"
+)
 _SET_ADDRESSES = id(set), id(frozenset)
 # Unique among live objects, like `id`, but it calls no audit hook.
 _address = object.__hash__
@@ -112,7 +117,7 @@ class DirectReads:
             return
         if _may_build_set(code):
             self._builders.add(_address(code))
-        reads = _possible_reads(code)
+        reads = _possible_reads(code) if _may_read(code) else {}
         if reads or _address(code) in self._builders:
             self._observed[_address(code)] = code, reads
             monitor_instructions(self._tool, code)
@@ -182,6 +187,14 @@ def _fills_list(first: Any) -> bool:
 
 def _may_build_set(code: CodeType) -> bool:
     return not _BUILDING_NAMES.isdisjoint(code.co_names) or _BUILD_SET in code.co_code[::2]
+
+
+def _may_read(code: CodeType) -> bool:
+    """Return False if `code` has no possible reads. Disassembling it takes far longer."""
+    names = (*code.co_names, *code.co_varnames, *code.co_cellvars, *code.co_freevars)
+    if any(name in names for name in _FUNCTIONS):
+        return True
+    return dis.opmap["LIST_EXTEND"] in code.co_code[::2] or _ADD_IN_PLACE in code.co_code
 
 
 def _possible_reads(code: CodeType) -> dict[int, _Read]:
