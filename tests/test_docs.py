@@ -64,7 +64,11 @@ COSTLY = (
     "tutorial-implementation.md",
 )
 # These commands need more than a fiftieth of the default budget of 20 for their bug or their proof.
-LONGER = {"check backup.py": ["--budget", "60"], "check votes.py": ["--budget", "150"]}
+LONGER = {
+    "check backup.py": ["--budget", "60"],
+    "check votes.py": ["--budget", "150"],
+    "check election.py --save traces": ["--budget", "60"],  # without the native kernel
+}
 # So do the last proof of the tutorial, and without the native kernel that of the README.
 LONGER_PYTEST = {
     "-v": ["--happysim-budget", "60"],
