@@ -53,8 +53,6 @@ class Library(NamedTuple):
     # Returns whether its code in a frame discards the time that it reads, and so can be given 0.
     # This is asked only in a world with a real server.
     discards_clock_reading: Callable[[FrameType], bool] | None = None
-    # The ids that it draws are nonces or tokens of its protocol, whose values do not matter.
-    draws_only_tokens: bool = False
 
     # By `module:attribute`: the shims that are installed once the package has been imported.
     shims: Mapping[str, Shim] = _EMPTY

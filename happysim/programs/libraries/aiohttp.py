@@ -52,7 +52,6 @@ DECLARED = [
         is_framework=True,
         fingerprint_rules={"aiohttp.connector._DNSCacheTable": lambda table: table._timestamps},
         reads_clock_roughly=True,
-        draws_only_tokens=True,
         shims=_SHIMS,
         optional_modules=("aiohttp._websocket.reader_py",),  # new in aiohttp 3.11
     ),

@@ -17,7 +17,7 @@ DECLARED = [
     Library("h11", is_framework=True),
     Library("flask", is_framework=True),
     Library("httpcore", is_framework=True, reads_clock_roughly=True),
-    Library("httpx", is_framework=True, reads_clock_roughly=True, draws_only_tokens=True),
+    Library("httpx", is_framework=True, reads_clock_roughly=True),
     Library("hypothesis", is_tool=True),
     Library("kombu", locks_its_caches=True),
     Library("loguru", is_tool=True),
@@ -29,6 +29,6 @@ DECLARED = [
     Library("structlog", is_tool=True),
     Library("typing_extensions", is_tool=True),
     Library("uvicorn", is_framework=True, reads_clock_roughly=True),
-    Library("websockets", is_framework=True, draws_only_tokens=True),
+    Library("websockets", is_framework=True),
     Library("werkzeug", is_framework=True),
 ]

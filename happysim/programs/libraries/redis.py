@@ -55,7 +55,6 @@ DECLARED = [
         # This random label only names the pool in metrics.
         fingerprint_rules={"redis.connection.ConnectionPool": attributes_except("_pool_id")},
         reads_clock_roughly=True,
-        draws_only_tokens=True,
         discards_clock_reading=_discards_clock_reading,
         shims={"importlib.metadata:version": _package_version},
         is_driver=True,

@@ -21,15 +21,14 @@ from happysim.model.note import (
 )
 from happysim.programs.frames import (
     callers,
-    driver_calling,
     is_aside,
+    outer_callers,
     own_caller,
     package_of,
     place,
 )
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.patches import Patches
-from happysim.programs.library import library_of
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.shims import set_order, text_hashes
 from happysim.programs.shims.draw_sites import StepDraws
@@ -44,6 +43,7 @@ from happysim.sandbox.clock_log import WALL_CLOCKS
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here
 from happysim.sandbox.other_tools import is_time_faked
 from happysim.sandbox.output import Output
+from happysim.sandbox.ownership import Owner
 from happysim.sandbox.virtual_system import FIRST_PID, OUTCOMES_MAX, VirtualSystem
 
 # Some of Python's draws use rejection sampling. Only this many in a step are choices, and the rest
@@ -250,16 +250,17 @@ class ProgramSandbox(VirtualSystem, Sandbox):
             config.notes.gaps.add(sampled(f"program {config.name} {what} ({at})"))
 
     def _note_id(self) -> None:
-        """Make the result a sample, because the program can do anything with the id that it draws.
+        """Make the result a sample if the user's code draws an id, because it may look inside.
 
-        An id may go through a socket, C code or a database, so its uses cannot be observed.
+        An id may go through a socket, C code or a database, so its uses cannot be observed. Those
+        of a library are taken to be only unique, like the nonces of a protocol.
         """
         config = self.loop.config
         if self.loop.is_over or self.is_replayed or "chance" in config.allows:
             return
-        if not library_of(driver_calling()).draws_only_tokens:
-            at = place(own_caller(config.ownership))
-            text = f"only one value was tried for a UUID or a token ({at})"
+        caller = next(outer_callers(), None)
+        if caller is not None and config.ownership.of_frame(caller) is Owner.USER:
+            text = f"only one value was tried for a UUID or a token ({place(caller)})"
             config.notes.gaps.add(sampled(text, "one value per UUID", detail=FEWER_ORDERS))
 
     def serial(self) -> int:

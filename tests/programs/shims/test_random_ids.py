@@ -39,6 +39,14 @@ def test_a_program_that_allows_randomness_keeps_its_proof():
     assert check(anything_of(draws, "key", allows=["chance"]), by=bfs()).exhaustive
 
 
+async def draws_two():
+    assert uuid.uuid4() != uuid.uuid4()
+
+
+def test_two_uuids_differ():
+    assert check(anything_of(draws_two, allows=["chance"]), by=bfs()).exhaustive
+
+
 async def makes_a_file():
     await asyncio.sleep(1)
     with tempfile.NamedTemporaryFile():
@@ -47,3 +55,13 @@ async def makes_a_file():
 
 def test_the_name_of_a_temporary_file_leaves_the_proof():
     assert check(anything_of(makes_a_file), by=bfs()).exhaustive
+
+
+async def makes_a_form(choose_boundary):
+    await asyncio.sleep(1)
+    assert choose_boundary() != choose_boundary()
+
+
+def test_the_ids_of_a_library_are_unique_and_leave_the_proof():
+    choose_boundary = pytest.importorskip("urllib3.filepost").choose_boundary
+    assert check(anything_of(makes_a_form, choose_boundary), by=bfs()).exhaustive
