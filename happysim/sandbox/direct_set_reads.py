@@ -35,7 +35,7 @@ _BUILD_SET = dis.opmap["BUILD_SET"]
 _CHECKED = (Owner.USER, Owner.LIBRARY)
 _ADD_IN_PLACE = next(
     bytes([step.opcode, step.arg or 0])
-    for step in dis.get_instructions("a += b")
+    for step in dis.get_instructions(compile("a += b", "<string>", "exec"))
     if step.opname == "BINARY_OP"
 )
 _SET_ADDRESSES = id(set), id(frozenset)

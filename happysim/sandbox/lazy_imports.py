@@ -17,7 +17,7 @@ from typing import Any
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.ownership import Owner, Ownership
 
-_LAZY_IMPORT = getattr(types, "LazyImportType", None)
+_LAZY_IMPORT: Any = getattr(types, "LazyImportType", None)
 
 
 def resolve_lazy_imports(owners: Ownership) -> None:
@@ -49,7 +49,7 @@ class _Modules:
 
     def __init__(self) -> None:
         # Both are in the order of `sys.modules`.
-        self._modules: list[object] = []
+        self._modules: list[Any] = []
         self._specs: list[object] = []
         self._candidates: set[str] = {"__main__"}  # A notebook runs each cell there.
 

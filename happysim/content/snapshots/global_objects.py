@@ -295,7 +295,8 @@ class Walk:
             earlier = _REGISTRIES.get(address_of(value))
             is_cache = found.is_cached or type(value) is _CACHE
             for inner_name, part in parts:
-                if _is_followed(type(part)):
+                kind: type = type(part)
+                if _is_followed(kind):
                     is_added = earlier is not None and address_of(part) not in earlier.objects
                     is_registered = is_registry or is_added
                     inner = Global(part, root.name, root.way, is_registered, is_cache, value)
