@@ -17,12 +17,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from happysim.content.freeze import Frozen, freeze, thaw
+from happysim.content.garbage_collection import without_collecting
 from happysim.worlds.client_history.events import (
     Events,
     HistoryError,
     check_value,
     recorded,
-    without_collecting,
 )
 from happysim.worlds.client_history.total_order import events_of
 
