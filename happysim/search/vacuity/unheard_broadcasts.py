@@ -81,7 +81,7 @@ def _broadcasts_to_peers(kind: type[Node]) -> Iterator[tuple[str, type]]:
         if "broadcast" in names_in(function.__code__) and not _is_overridden(function, kind):
             source = _Source(function, [kind])
             for argument in source.broadcast:
-                if message := source.class_of(argument):
+                if message := source.class_of(argument) or source.returned_by(argument, kind):
                     yield f"{kind.__name__}.{function.__name__}", message
 
 
@@ -109,19 +109,29 @@ class _Source:
         self._variables: dict[str, type] = {}
         self._handled: set[type] = set()
         self.broadcast: list[ast.expr] = []
+        host = "host"
         for kind in kinds:
-            handlers = kind.happysim_handlers.messages.items()
+            declared = kind.happysim_handlers
+            handlers = declared.messages.items()
             self._handled.update(each for each, name in handlers if name == function.__name__)
+            hosted = "on_start", *declared.messages.values(), *declared.timers.values()
+            if function.__name__ in (*hosted, *declared.actions) and self._code.co_argcount > 1:
+                host = self._code.co_varnames[1]
         # The parameters are the node, the host, the sender and the message.
         if self._code.co_argcount == 4 and len(self._handled) == 1:
             (self._variables[self._code.co_varnames[3]],) = self._handled
+        reused = set()
         for node in self._nodes:
             match node:
                 case ast.Assign([ast.Name(name)], ast.Call() as call):
-                    if message := self.class_of(call):
-                        self._variables[name] = message
-                case ast.Call(ast.Attribute(ast.Name("host"), "broadcast"), [argument], []):
-                    self.broadcast.append(argument)
+                    message = self.class_of(call)
+                    if message and self._variables.setdefault(name, message) is not message:
+                        reused.add(name)
+                case ast.Call(ast.Attribute(ast.Name(name), "broadcast"), [argument], []):
+                    if name == host:
+                        self.broadcast.append(argument)
+        for name in reused:
+            del self._variables[name]
 
     def class_of(self, node: ast.expr) -> type | None:
         """Return the class of the expression `node`, if it is a constructor or such a variable."""
@@ -129,6 +139,19 @@ class _Source:
             return self._variables.get(node.id)
         made = value_of(node.func, self._names) if isinstance(node, ast.Call) else None
         return made if isinstance(made, type) else None
+
+    def returned_by(self, node: ast.expr, kind: type[Node]) -> type | None:
+        """Return the one class of the results, if `node` calls a function or a method of `kind`."""
+        if not isinstance(node, ast.Call):
+            return None
+        own = dict.fromkeys(self._code.co_varnames[:1], kind)
+        function = value_of(node.func, self._names | own)
+        if not isinstance(function, FunctionType):
+            return None
+        callee = _Source(function, [])
+        results = (each.value for each in callee._nodes if isinstance(each, ast.Return))
+        classes = {callee.class_of(each) if each else None for each in results}
+        return classes.pop() if len(classes) == 1 else None
 
     def passes_on(self, message: type) -> bool:
         """Return whether a `message`, or its class, may get anywhere but into a broadcast."""

@@ -81,6 +81,19 @@ class NamingReplica(Replica):
         host.broadcast(commit)
 
 
+class RenamingReplica(Replica):
+    def on_start(self, ctx):
+        ctx.broadcast(Commit(1))
+
+
+class BuildingReplica(Replica):
+    def on_start(self, host):
+        host.broadcast(self.commit())
+
+    def commit(self):
+        return Commit(1)
+
+
 class AnsweringReplica(Replica):
     @on(Commit)
     def learn(self, host, sender, commit):
@@ -134,7 +147,9 @@ def doubts_for(replica, by=None, **arguments):
 
 
 @pytest.mark.parametrize("by", [None, simulated(runs=1)], ids=["search", "simulation"])
-@pytest.mark.parametrize(("replica", "size"), [(Replica, 2), (Replica, 1), (NamingReplica, 2)])
+@pytest.mark.parametrize(
+    ("replica", "size"), [(Replica, 2), (Replica, 1), (NamingReplica, 2), (RenamingReplica, 2)]
+)
 def test_a_class_that_only_a_broadcast_to_peers_could_reach_is_a_doubt(replica, size, by):
     (doubt,) = [each for each in doubts_for(replica, by, size=size) if "broadcast" in each]
     assert f"in {replica.__name__}.on_start never reaches Learner.learn" in doubt
@@ -142,9 +157,22 @@ def test_a_class_that_only_a_broadcast_to_peers_could_reach_is_a_doubt(replica, 
     assert doubt.waiver == "unused:Learner.learn"
 
 
-def test_a_complete_search_shows_that_other_sends_miss_the_class_too():
-    (doubt,) = doubts_for(AnsweringReplica)
+@pytest.mark.parametrize("replica", [AnsweringReplica, BuildingReplica])
+def test_a_complete_search_shows_that_other_sends_miss_the_class_too(replica):
+    (doubt,) = doubts_for(replica)
     assert "never reaches Learner.learn" in doubt
+
+
+class Reusing(Node):
+    def on_start(self, host):
+        sent = Order()
+        host.broadcast(sent)
+        sent = Commit(1)
+        host.send("x", sent)
+
+
+def test_a_variable_that_holds_two_classes_is_no_doubt():
+    assert not doubts_for(Reusing, size=1)
 
 
 @pytest.mark.parametrize("replica", [Replica, AnsweringReplica])
