@@ -52,6 +52,7 @@ from happysim.front.plugin.keys import (
     STOPPED_SUITES,
     TRACE_FOLDERS,
     WHY_SEARCHED,
+    WIDER_FIXTURES,
 )
 from happysim.front.plugin.options import add_options, lines_of
 from happysim.front.plugin.session_summary import escape_single_characters, summarize_session
@@ -330,6 +331,8 @@ def pytest_exception_interact(
 def pytest_fixture_setup(fixturedef: Any, request: Any) -> Generator[None, object, object]:
     """Defer the async fixtures of an `every_order` test, so that each run sets them up."""
     vars(fixturedef).setdefault(DECLARED, fixturedef.func)
+    if fixturedef.scope != "function":
+        request.config.stash.setdefault(WIDER_FIXTURES, {})[fixturedef] = None
     if not is_checked(request._pyfuncitem):
         return (yield)
     return (yield from _loaded("plugin.every_order.async_fixtures").set_up(fixturedef, request))

@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import threading
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from dis import Instruction
 from functools import lru_cache, partial
@@ -239,26 +239,23 @@ def _is_raise(step: Instruction) -> bool:
     return step.opname == "RAISE_VARARGS" and bool(step.arg)
 
 
-def has_check(code: CodeType) -> bool:
-    """Return whether `code` asserts or raises. In a generator, only its teardown counts."""
-    is_generator = code.co_flags & inspect.CO_GENERATOR
-    steps = _steps_after_yield(code) if is_generator else instructions(code)
+def checks_in_teardown(fixture: Any) -> bool:
+    """Return whether the function `fixture` asserts or raises after its `yield`."""
+    steps = _steps_after_yield(fixture.__code__) if inspect.isgeneratorfunction(fixture) else ()
     return any(_is_assertion(step) or _is_raise(step) for step in steps)
 
 
-def wider_fixtures(item: pytest.Function) -> dict[str, Any]:
-    """Return the user's fixtures of `item` that are torn down after it, outside the runs.
+def wider_fixtures(item: pytest.Function, definitions: Iterable[Any]) -> Iterator[Any]:
+    """Yield the user's fixtures among `definitions` that outlive `item`, outside the runs.
 
     They are not deferred, because a check in such a teardown may be about several tests.
     """
-    found = {}
-    for name, definition in item._request._fixture_defs.items():
+    for definition in definitions:
         result = definition.cached_result
         if definition.scope == "function" or result is None or _is_deferred(result[0]):
             continue
         if _is_own(declared_function(definition), item):
-            found[name] = definition
-    return found
+            yield definition
 
 
 def declared_function(definition: Any) -> Any:

@@ -12,10 +12,12 @@ import io
 import logging
 import os
 import threading
+import time
 import types
 import weakref
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from contextvars import Context
 from functools import cached_property, partial
 from itertools import count
@@ -36,6 +38,8 @@ from happysim.sandbox.patching import ORIGINALS
 
 # A virtual clock that has advanced by at most this is not ahead of the real one after a search.
 _NO_LEAD_US = 5000
+# The longest virtual time for which the real clock is awaited, as plain pytest would have slept.
+_WAIT_MAX_US = 1_000_000
 STARTED_MOCKS = "_active_patches"
 # All runs share these.
 _SHARED = (type, types.ModuleType, types.CodeType, logging.Logger)
@@ -80,9 +84,14 @@ class Effects:
             return False
         if self._depends_on_run or not self._are_objects_portable:
             return False
+        if self._may_store_future_times:
+            self._await_real_clock()
         for path in paths:
             assert disk is not None
             keep_file(disk.overlay.root + path, path)
+        if disk is not None and disk.cwd:
+            with suppress(FileNotFoundError):  # The test may have removed that folder.
+                os.chdir(disk.cwd)
         for place, held in self._changes.items():
             place.write(held)
         for place, held in self._patches.items():
@@ -130,8 +139,22 @@ class Effects:
         # The run's list of started mocks lacks those of its fixtures, which could then not stop.
         if any(place.name == STARTED_MOCKS and any(place.read()) for place in self._patches):
             return True
-        is_ahead = loop.clock.precision == EXACTLY and self._elapsed_us > _NO_LEAD_US
-        return (is_ahead or bool(sandbox.identified)) and self._may_store_numbers
+        can_wait = loop.config.real_clocks is not None and self._elapsed_us <= _WAIT_MAX_US
+        if self._may_store_future_times and not can_wait:
+            return True
+        return bool(sandbox.identified) and self._may_store_numbers
+
+    @cached_property
+    def _may_store_future_times(self) -> bool:
+        is_read = self._instance.loop.clock.precision == EXACTLY
+        return is_read and self._elapsed_us > _NO_LEAD_US and self._may_store_numbers
+
+    def _await_real_clock(self) -> None:
+        """Wait until every time that the run has read is in the past."""
+        end_ns = self._instance.loop.clock.origin_ns + 1000 * (self._elapsed_us + _NO_LEAD_US)
+        now_ns = time.monotonic_ns()
+        seconds = min((end_ns - now_ns) / 1e9, self._elapsed_us / 1e6)
+        threading.Event().wait(seconds)  # A fixture may have mocked `time.sleep`.
 
     @property
     def _may_store_numbers(self) -> bool:

@@ -22,12 +22,12 @@ import pytest
 from happysim.front.plugin.every_order.async_fixtures import SetUpInEachRun, declared_function
 from happysim.front.plugin.every_order.kept_effects import STARTED_MOCKS
 from happysim.front.plugin.every_order.kept_files import changed_paths
-from happysim.front.plugin.every_order.reach import Reach, is_of_pytest
+from happysim.front.plugin.every_order.reach import Reach, Variable, is_of_pytest
 from happysim.programs.heap.changes import differ
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.patches import Environment
 from happysim.programs.heap.places import Attributes, Entries, Held, Items, OfThread, Place, Slots
-from happysim.programs.shims.files.overlay import is_below
+from happysim.programs.shims.files.overlay import is_below, system
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Isolation
 from happysim.sandbox.cpython import ATOMS, dict_of
@@ -41,12 +41,15 @@ class Loss(NamedTuple):
     """A lost change to what the user knows as `name`.
 
     `is_missed` says whether a test, whose code has the given `Reach`, could have seen it.
-    `changed` is the object whose content differs, if there is one.
+    `changed` is the object whose content differs, or `variable` the global, if there is one.
+    `answer` says how to avoid the loss.
     """
 
     name: str
     is_missed: Callable[[pytest.Item, Reach], bool]
     changed: Any = None
+    variable: Variable | None = None
+    answer: str = "undo them there"
 
 
 class LeftBehind:
@@ -59,7 +62,7 @@ class LeftBehind:
         self._objects: dict[int, Any] = {}
         self._locals: dict[int, Any] = {}
         # The namespace of each global that differs, by its `id` and the name of the global.
-        self._variables: dict[tuple[int, str], Mapping[str, Any]] = {}
+        self._variables: dict[Variable, Mapping[str, Any]] = {}
         # The names of what any code may depend on without naming it, such as the environment.
         self._shared: set[str] = set()
         self._temporary_paths: set[str] = set()
@@ -79,6 +82,9 @@ class LeftBehind:
         if run.sandbox.disk is not None:
             for path in changed_paths(run.sandbox.disk.overlay):
                 self._add_path(path, run.sandbox.temporary_names)
+            is_restored = any(patcher._cwd for patcher in self._patchers)
+            if run.sandbox.disk.cwd not in ("", system.getcwd()) and not is_restored:
+                self._shared.add("cwd")
 
     def _add_place(self, place: Place, before: Held, after: Held, undone: list[Any]) -> None:
         owner = place.owner
@@ -110,11 +116,19 @@ class LeftBehind:
         factory = getattr(self._item.config, "_tmp_path_factory", None)
         return str(getattr(factory, "_basetemp", None) or "")
 
+    @property
+    def _patchers(self) -> list[pytest.MonkeyPatch]:
+        """The fixture `monkeypatch`, if the test or one of its fixtures uses it."""
+        patcher = self._item.funcargs.get("monkeypatch")
+        return [patcher] if type(patcher) is pytest.MonkeyPatch else []
+
     def _undone_by_teardown(self, patches: dict[Place, Held]) -> Iterator[tuple[Any, Any]]:
         """Yield the owner and the key of each patch that a fixture outside the runs undoes."""
         for place, held in patches.items():
             if type(place.owner) is pytest.MonkeyPatch:
                 yield from ((owner, key) for owner, key, _ in chain(*held))
+        for patcher in self._patchers:  # A fixture may have patched what the test then assigns.
+            yield from ((owner, key) for owner, key, _ in chain(patcher._setattr, patcher._setitem))
         if any(_started_mocks(patches)) and self._stops_mocks:
             yield from _started_mocks(patches)
 
@@ -147,7 +161,8 @@ class LeftBehind:
                 if id(owner) not in known and id(dict_of(owner)) not in known:
                     yield place.name
             elif isinstance(owner, logging.Logger):
-                if "caplog" not in self._item.funcargs:  # Its teardown restores the levels.
+                # The teardown of `caplog` restores the levels.
+                if place.name != "level" or "caplog" not in self._item.funcargs:
                     yield "logging"
             elif type(place) is Items and owner is not warnings.filters:
                 yield "logging"
@@ -205,14 +220,15 @@ def _of_object(name: str, value: Any) -> Loss:
 
 
 def _of_variable(space: Mapping[str, Any], name: str) -> Loss:
-    return Loss(name, lambda item, reach: reach.has_variable(space, name))
+    variable = id(space), name
+    return Loss(name, lambda item, reach: reach.has_variable(variable), variable=variable)
 
 
 def _of_fixture(name: str, scope: Any) -> Loss:
     def is_missed(item: pytest.Item, reach: Reach) -> bool:
         return name in getattr(item, "fixturenames", ()) and scope in item.listchain()
 
-    return Loss(name, is_missed)
+    return Loss(name, is_missed, answer="give that fixture the scope of a function")
 
 
 def _of_path(path: str, base_folder: str) -> Loss:

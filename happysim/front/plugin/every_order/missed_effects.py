@@ -5,6 +5,7 @@ Its outcome may differ from that under plain pytest, so it must not pass.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Generator, Iterator
 from typing import Any
 
@@ -13,15 +14,16 @@ import pytest
 from happysim.front.plugin.every_order import order_options
 from happysim.front.plugin.every_order.async_fixtures import (
     SetUpInEachRun,
+    checks_in_teardown,
     declared_function,
     may_tear_down,
     wider_fixtures,
 )
 from happysim.front.plugin.every_order.lost_effects import Loss
-from happysim.front.plugin.every_order.reach import Reach
-from happysim.front.plugin.every_order.resets import cleared_by
+from happysim.front.plugin.every_order.reach import Reach, Variable
+from happysim.front.plugin.every_order.resets import Reset, resets_of
 from happysim.front.plugin.every_order.summary import Extent, Result, record
-from happysim.front.plugin.keys import MARK, ROW
+from happysim.front.plugin.keys import MARK, ROW, WIDER_FIXTURES
 from happysim.front.reporting.rows import doubt_lines
 from happysim.model.note import Note, doubt, unexplored
 
@@ -32,24 +34,32 @@ _TEARDOWNS = ("teardown_class", "tearDownClass", "teardown_module", "tearDownMod
 _NAMED_MAX = 5
 
 
-def doubt_of(name: str, tests: str = "this test") -> Note:
-    """Return the doubt that the changes of `tests` to `name` are lost."""
-    text = f"the changes of {tests} to `{name}` could not be kept for later tests"
-    return doubt(unexplored(text), "undo them there", waiver=f"state:{name}", place=MARK)
+def doubt_of(loss: Loss, tests: str = "this test") -> Note:
+    """Return the doubt for the `loss` of some changes of `tests`."""
+    text = f"the changes of {tests} to `{loss.name}` could not be kept for later tests"
+    return doubt(unexplored(text), loss.answer, waiver=f"state:{loss.name}", place=MARK)
 
 
 def teardowns_that_miss(item: pytest.Function, losses: list[Loss]) -> Iterator[tuple[str, Loss]]:
     """Yield the name of each teardown of a wider scope that can reach one of `losses`, and that."""
-    teardowns = {}
-    for name, definition in wider_fixtures(item).items():
+    if not losses:
+        return
+    teardowns: dict[str, list[Any]] = defaultdict(list)
+    known = item.config.stash.get(WIDER_FIXTURES, {})
+    for definition in wider_fixtures(item, known):
         function = declared_function(definition)
+        # One that only earlier tests have used is less likely to read all that its value holds.
+        is_used = definition in item._request._fixture_defs.values()
+        if not (is_used or checks_in_teardown(function)):
+            continue
         if may_tear_down(definition, function, item._request):
-            teardowns[name] = [function, definition.cached_result[0], *definition._finalizers]
+            value = definition.cached_result[0]
+            teardowns[definition.argname] += function, value, *definition._finalizers
     for name in _TEARDOWNS:
         function = getattr(item.cls, name, None) or getattr(item.module, name, None)
         if function and function.__module__ != "unittest.case":
             teardowns[name] = [function]
-    for name, roots in teardowns.items() if losses else ():
+    for name, roots in teardowns.items():
         reach = Reach(roots, _other_tests(item))
         # A session has no fixtures, of which a teardown outside the runs gets no value either.
         session: Any = item.session
@@ -77,28 +87,24 @@ class _MissedEffects:
         # The numbers of the losses that its fixtures erase, and of those that are erased for good.
         self._cleared: set[int] = set()
         self._erased: set[int] = set()
+        # The globals to which its fixtures assign new values.
+        self._assigned: set[Variable] = set()
 
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
         """Look at a test that no mark skips, before it or a fixture can drop what it has read."""
         self._item = item
         self._missed = set()
-        self._cleared = set(self._cleared_by_fixtures(item))
+        self._cleared = set()
+        self._assigned = set()
+        for reset, earlier in _resets_in_fixtures(item):
+            if reset.variable and not earlier.has_variable(reset.variable):
+                self._assigned.add(reset.variable)
+            for number, (_, loss) in enumerate(self.losses):
+                is_emptied = reset.container is not None and reset.container is loss.changed
+                is_assigned = loss.variable in self._assigned
+                if is_assigned or (is_emptied and not loss.is_missed(item, earlier)):
+                    self._cleared.add(number)
         self._look()
-
-    def _cleared_by_fixtures(self, item: pytest.Item) -> Iterator[int]:
-        """Yield the losses whose container a fixture of `item` clears before any can read it."""
-        if not isinstance(item, pytest.Function):
-            return
-        for at, name in enumerate(item.fixturenames):
-            for definition in item._fixtureinfo.name2fixturedefs.get(name, ())[-1:]:
-                is_set_up = definition.scope != "function" and definition.cached_result is not None
-                cleared = [] if is_set_up else list(cleared_by(declared_function(definition)))
-                for number, (_, loss) in enumerate(self.losses):
-                    if any(each is loss.changed for each in cleared):
-                        names = [*item.fixturenames[:at], *definition.argnames]
-                        earlier = _fixture_roots(item, names)
-                        if not loss.is_missed(item, Reach(earlier, _other_tests(item))):
-                            yield number
 
     def _look(self) -> None:
         item = self._item
@@ -108,7 +114,7 @@ class _MissedEffects:
         if item is None or hasattr(item, "prop") or earlier.keys() <= self._missed:
             return
         if roots := _roots_of(item):
-            reach = Reach(roots, _other_tests(item))
+            reach = Reach(roots, _other_tests(item), self._assigned)
             self._missed.update(at for at, loss in earlier.items() if loss.is_missed(item, reach))
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
@@ -137,15 +143,32 @@ class _MissedEffects:
 
     def _doubt_lines(self) -> Iterator[str]:
         tests_by_name: dict[str, dict[str, None]] = {}
+        loss_by_name = {}
         for at in sorted(self._missed):
             test, loss = self.losses[at]
             tests_by_name.setdefault(loss.name, {})[test.originalname] = None
+            loss_by_name[loss.name] = loss
         for name, tests in tests_by_name.items():
             listed = ", ".join(list(tests)[:_NAMED_MAX])
             if len(tests) > _NAMED_MAX:
                 listed += f" and {len(tests) - _NAMED_MAX} more"
             line = f"{order_options.allows_line(is_marked=True)} of {listed}"
-            yield from doubt_lines(doubt_of(name, listed), line)
+            yield from doubt_lines(doubt_of(loss_by_name[name], listed), line)
+
+
+def _resets_in_fixtures(item: pytest.Item) -> Iterator[tuple[Reset, Reach]]:
+    """Yield each reset that precedes the test `item`, with what code may read before that."""
+    if not isinstance(item, pytest.Function):
+        return
+    for at, name in enumerate(item.fixturenames):
+        for definition in item._fixtureinfo.name2fixturedefs.get(name, ())[-1:]:
+            is_set_up = definition.scope != "function" and definition.cached_result is not None
+            resets = [] if is_set_up else list(resets_of(declared_function(definition)))
+            if resets:
+                roots = _fixture_roots(item, [*item.fixturenames[:at], *definition.argnames])
+                roots += (kind for reset in resets for kind in reset.classes)
+                earlier = Reach(roots, _other_tests(item))
+                yield from ((reset, earlier) for reset in resets)
 
 
 def _roots_of(item: pytest.Item) -> list[Any]:

@@ -11,7 +11,7 @@ import logging
 import sys
 import weakref
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from contextlib import suppress
 from functools import lru_cache
 from importlib.util import resolve_name
@@ -23,6 +23,8 @@ from happysim.programs.heap.isolated_modules import is_isolated, is_mock_class
 from happysim.sandbox.cpython import ATOMS, dict_of, imports_in, names_in, nested_code
 from happysim.sandbox.ownership import is_installed
 
+# A global: the `id` of its namespace, and its name.
+Variable = tuple[int, str]
 # Code with one of these names may read a variable that it does not name.
 _REFLECTION = frozenset({"getattr", "globals", "vars", "__dict__"})
 _BY_STRING = frozenset({"modules", "import_module", "__import__", "importorskip"})
@@ -32,6 +34,7 @@ class Reach:
     """What the functions among `roots` may read, and what the other roots hold.
 
     The `unused` attributes of classes, each with its name, count only if some code has that name.
+    The globals that are `reset` get new values first, so they do not count.
 
     Attributes:
         objects: The objects, by `id`.
@@ -39,10 +42,13 @@ class Reach:
         paths: The absolute paths that the objects hold.
     """
 
-    def __init__(self, roots: Iterable[Any], unused: Mapping[str, Any] = {}) -> None:
+    def __init__(
+        self, roots: Iterable[Any], unused: Mapping[str, Any] = {}, reset: Container[Variable] = ()
+    ) -> None:
         self.objects: dict[int, Any] = {}
-        # The globals that are read, each as the `id` of its namespace and its name.
-        self._variables: set[tuple[int, str]] = set()
+        self._reset = reset
+        # The globals that are read.
+        self._variables: set[Variable] = set()
         # The `id` of the namespace of each module that the code holds.
         self._modules: set[int] = set()
         self.words: set[str] = set()
@@ -116,6 +122,8 @@ class Reach:
 
     def _read(self, space: Mapping[str, Any], name: str) -> None:
         """Follow the global `name`. In the standard library, go no further than its value."""
+        if (id(space), name) in self._reset:
+            return
         self._variables.add((id(space), name))
         value = space.get(name)
         if value is None or value is sys.modules or name.startswith("__"):
@@ -125,11 +133,12 @@ class Reach:
         elif type(value) in (dict, list, set):
             self.objects[id(value)] = value
 
-    def has_variable(self, space: Mapping[str, Any], name: str) -> bool:
-        """Return whether the code may read the global `name` of `space`, which need not exist."""
-        if id(space) in self._modules and name in self.words:
-            return True
-        return (id(space), name) in self._variables
+    def has_variable(self, variable: Variable) -> bool:
+        """Return whether the code may read `variable`, which need not exist."""
+        space, name = variable
+        if space in self._modules and name in self.words:
+            return variable not in self._reset
+        return variable in self._variables
 
 
 def is_of_pytest(kind: type) -> bool:

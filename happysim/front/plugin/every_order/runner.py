@@ -5,7 +5,6 @@ This module turns a test and its fixtures into programs; `search.py` checks them
 
 from __future__ import annotations
 
-import inspect
 import warnings
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -21,9 +20,9 @@ from happysim.front.plugin.every_order import event_loops, order_options
 from happysim.front.plugin.every_order.async_fixtures import (
     SetUpInEachRun,
     calls_of,
+    checks_in_teardown,
     declared_function,
     given_value,
-    has_check,
     move_outside,
     wider_fixtures,
 )
@@ -128,7 +127,7 @@ def _open_losses(test: CheckedTest, is_kept: bool) -> tuple[list[Loss], list[Not
     """Return the lost changes of `test` that it does not accept, and notes on the others."""
     losses = test.left_behind.losses(is_kept)
     allows = test.options.get("allows") or ()
-    notes = {loss.name: answered(doubt_of(loss.name), allows) for loss in losses}
+    notes = {loss.name: answered(doubt_of(loss), allows) for loss in losses}
     accepted = [note for note in notes.values() if not note.waiver]
     return [loss for loss in losses if notes[loss.name].waiver], accepted
 
@@ -139,10 +138,9 @@ def _teardown_doubts(test: CheckedTest, result: Result, losses: list[Loss]) -> l
     for name, loss in teardowns_that_miss(test.item, losses):
         texts[name] = f"the teardown of `{name}` misses the changes of this test to `{loss.name}`"
     is_all_seen = result.has_kept_effects and result.extent is Extent.ONE_SCHEDULE
-    for name, definition in wider_fixtures(test.item).items():
-        function = declared_function(definition)
-        checks_itself = inspect.isgeneratorfunction(function) and has_check(function.__code__)
-        if checks_itself and not is_all_seen:
+    for definition in wider_fixtures(test.item, test.item._request._fixture_defs.values()):
+        name = definition.argname
+        if checks_in_teardown(declared_function(definition)) and not is_all_seen:
             check = f"the check in the teardown of the fixture `{name}`"
             texts[name] = f"{check} misses effects of this test"
     notes = []

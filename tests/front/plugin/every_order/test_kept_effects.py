@@ -159,7 +159,7 @@ class TestLost:
 
 class TestLostForFinalizer:
     def test_failed_finalizer_misses_a_time(self, by_finalizer):
-        time.sleep(0.01)
+        time.sleep(SLEEP)
         by_finalizer.append(time.time())
 
 @pytest.fixture(scope="class")
@@ -179,7 +179,7 @@ class TestCleansUp:
 
     def test_passed_closes_after_a_wait(self, by_helper):
         started = time.monotonic()
-        time.sleep(0.01)
+        time.sleep(SLEEP)
         assert time.monotonic() > started
         by_helper.remove("a")
 
@@ -225,12 +225,42 @@ def test_failed_expects_the_default():
 NAMES = []
 
 def test_passed_adds_a_name_in_time():
-    deadline = time.monotonic() + 60
-    time.sleep(0.01)
+    deadline = time.monotonic() + 600
+    time.sleep(SLEEP)
     NAMES.append(("ann", time.monotonic() < deadline))
 
 def test_failed_expects_no_name():
     assert not NAMES
+
+STAMPS = []
+
+@pytest.mark.parametrize("again", [1, 2])
+def test_passed_stamps_after_a_short_sleep(again):
+    time.sleep(0.2)
+    STAMPS.append(time.monotonic())
+
+def test_passed_no_stamp_is_in_the_future():
+    assert STAMPS[0] < STAMPS[1] <= time.monotonic()
+
+def test_passed_changes_the_folder_for_a_while(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+
+def test_passed_folder_is_back():
+    assert os.path.exists("test_table.py")
+
+class TestFolder:
+    @pytest.fixture(scope="class", autouse=True)
+    @classmethod
+    def goes_back(cls):
+        folder = os.getcwd()
+        yield
+        os.chdir(folder)
+
+    def test_passed_changes_the_folder(self, tmp_path):
+        os.chdir(tmp_path)
+
+    def test_failed_expects_the_first_folder(self):
+        assert os.path.exists("test_table.py")
 
 def make_loader(calls):
     @functools.lru_cache(maxsize=2)

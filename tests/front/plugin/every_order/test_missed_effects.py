@@ -5,8 +5,10 @@ from __future__ import annotations
 import os
 import re
 import textwrap
+from contextlib import chdir
 from typing import NamedTuple
 from unittest import mock
+from uuid import uuid4
 
 import pytest
 
@@ -57,6 +59,22 @@ def drained():
 @pytest.fixture
 def clean():
     USERS.clear()
+
+@pytest.fixture
+def fresh():
+    global USERS
+    USERS = []
+    app.JOBS = list()
+    app.POOL = app.Pool()
+
+@pytest.fixture
+def patched(monkeypatch):
+    monkeypatch.setattr(__name__ + ".MODE", "test")
+
+@pytest.fixture(scope="module")
+def audit():
+    yield
+    assert not USERS
 
 @pytest.fixture
 def counted():
@@ -118,7 +136,7 @@ CASES = {
     "marked later": Case("USERS", ADDS, f"@pytest.mark.every_order\n{NO_USER}"),
     "rebound": Case(
         "MODE",
-        "def test_first():\n global MODE\n MODE = time.sleep(0.01) or time.time()",
+        "def test_first():\n global MODE\n MODE = time.sleep(1.1) or time.time()",
         'def test_later(): assert MODE == "real"',
     ),
     "new global": Case(
@@ -154,6 +172,12 @@ CASES = {
     "dropped by a fixture": Case("USERS", ADDS, "def test_later(drained): assert not drained"),
     "read before a reset": Case(
         "USERS", ADDS, "def test_later(counted, clean): assert not counted"
+    ),
+    "read before an assignment": Case(
+        "USERS", ADDS, "def test_later(counted, fresh): assert not counted"
+    ),
+    "other name of an assigned list": Case(
+        "USERS", ADDS, "def test_later(fresh, users=USERS): assert not users"
     ),
     "skipped by a fixture": Case("USERS", ADDS, "def test_later(needs_users): assert False"),
     "strict xfail": Case(
@@ -210,6 +234,19 @@ CASES = {
         'def test_later(): assert not os.path.exists("cache")',
         is_shared=True,
     ),
+    "working folder": Case(
+        "cwd",
+        'def test_first(): os.chdir(".."); leave_a_thread()',
+        'def test_later(): assert os.path.exists("app.py")',
+        is_shared=True,
+    ),
+    "logger beside caplog": Case(
+        "logging",
+        "def test_first(caplog):\n"
+        ' logging.getLogger(os.environ["LOGGER"]).disabled = True; leave_a_thread()',
+        'def test_later(): assert not logging.getLogger(os.environ["LOGGER"]).disabled',
+        is_shared=True,
+    ),
     "patch": Case(
         "wrap",
         "def test_first(): textwrap.wrap = list; leave_a_thread()",
@@ -224,7 +261,11 @@ def run_session(pytester, first, later, mark):
     pytester.syspathinsert()
     table = SESSION.format(first=first, later=later).replace("MARK", mark)
     table += "\ndef test_closes(): OPEN[0].close()"
-    with mock.patch.dict(os.environ), mock.patch.object(textwrap, "wrap", textwrap.wrap):
+    with (
+        mock.patch.dict(os.environ, LOGGER=str(uuid4())),
+        mock.patch.object(textwrap, "wrap", textwrap.wrap),
+        chdir(pytester.path),
+    ):
         return run(pytester, table, "")
 
 
@@ -258,6 +299,9 @@ HARMLESS = {
     monkeypatch.setattr(f"{__name__}.MODE", MODE + "?")
     monkeypatch.setattr(app.Pool, "size", 3)
     monkeypatch.setenv("LOST_MODE", "test")""",
+    "patched by a fixture": "def test_first(patched):\n global MODE; MODE += '?'; leave_a_thread()",
+    "working folder of monkeypatch": "def test_first(monkeypatch, tmp_path):\n"
+    " monkeypatch.chdir(tmp_path); leave_a_thread()",
     "stopped mocks": """def test_first(stops):
     mock.patch("time.sleep").start()
     mock.patch(f"{__name__}.MODE", MODE + "?").start()
@@ -289,6 +333,27 @@ def test_a_fixture_that_clears_the_container_erases_the_loss(pytester, mark):
     later = f"{mark}\ndef test_resets(clean, counted): assert not counted\n{NO_USER}"
     _, texts = run_session(pytester, ADDS, later, "@pytest.mark.every_order")
     assert not texts
+
+
+@pytest.mark.parametrize("mark", ["", "@pytest.mark.every_order"])
+def test_a_fixture_that_assigns_the_global_erases_the_loss(pytester, mark):
+    first = f"{ADDS}; app.JOBS = [1]; app.POOL = 1"
+    later = f"{mark}\ndef test_resets(fresh, counted): assert not counted + app.count_jobs()"
+    later += "\ndef test_later(): assert app.POOL.size == len(USERS) == app.count_jobs()"
+    _, texts = run_session(pytester, first, later, "@pytest.mark.every_order")
+    assert not texts
+
+
+def test_the_teardown_of_a_fixture_that_only_an_earlier_test_uses_is_a_doubt(pytester):
+    first = f"def test_earlier(audit): pass\n@pytest.mark.every_order\n{ADDS}"
+    _, texts = run_session(pytester, first, "", "")
+    assert 'allows=["teardown:audit"]' in texts["test_first"]
+
+
+def test_the_doubt_of_a_fixture_that_each_run_sets_up_names_its_scope(pytester):
+    case = CASES["fixture of each run"]
+    _, texts = run_session(pytester, case.first, case.later, "@pytest.mark.every_order")
+    assert "give that fixture the scope of a function" in texts["test_later"]
 
 
 def test_a_test_that_fails_without_the_lost_change_names_it(pytester):
