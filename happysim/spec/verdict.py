@@ -105,7 +105,8 @@ class Holds(Verdict):
         start: The name of the initial state of `schedule`, if the scenario has several.
         proved: True if a solver proved the property instead of visiting states.
         reduction: The state space reduction that was used, or an empty string.
-        covers: The counters and clocks of which the proof covers all values, or an empty string.
+        covers: The counters and clocks of which the proof covers all values, or the preemptions
+            and partial reads that it covers by default. Otherwise an empty string.
         waiting: For `converges`, the number of states that were not checked because a client is
             deadlocked: it waits for a response, and only faults are enabled.
         endless: For `converges`, and for a `quiescent` property of programs, a cycle of steps that

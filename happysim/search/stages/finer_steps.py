@@ -84,6 +84,7 @@ _NAMES = {
     SET_ORDERS: "other orders of sets",
     TIMES: "other clock readings",
 }
+_LIMITS = {PREEMPTIONS: "1 preemption", CUTS: "1 partial read"}
 # After a search that has ended and is no proof: the factor on its states, and so many more.
 _GROWTH = 4
 _SPARE_STATES = 1000
@@ -276,8 +277,9 @@ class _SecondSearch:
                     verdicts[prop] = replace(verdict, of=prop)
             elif not isinstance(verdict, Holds):
                 unproved.append(prop)
-            elif verdict.bounds and isinstance(proof := verdicts[prop], Holds):
-                verdicts[prop] = replace(proof, bounds=verdict.bounds)
+            elif isinstance(proof := verdicts[prop], Holds):
+                bounds = verdict.bounds or proof.bounds
+                verdicts[prop] = replace(proof, bounds=bounds, covers=self._limits_text)
         report = replace(report, verdicts=verdicts)
         if (raised := exception_in(second)) is not None:
             own = next((prop for prop in verdicts if prop.sort is Sort.NO_RAISE), raised.of)
@@ -333,6 +335,12 @@ class _SecondSearch:
     @property
     def _what(self) -> str:
         return _names_of(self._options)
+
+    @property
+    def _limits_text(self) -> str:
+        """The `Holds.covers` of its proofs. A bug may need more than it has tried."""
+        limits = [limit for option, limit in _LIMITS.items() if option in self._options]
+        return f"up to {' and '.join(limits)}" if limits else ""
 
     def _with_doubt(self, problem: str) -> Report:
         note = Note(NoteKind.UNEXPLORED, f"no search could try {self._what}: {problem}")

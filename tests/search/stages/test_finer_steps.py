@@ -103,6 +103,13 @@ def test_the_default_finds_the_bug_and_its_trace_replays(prop, option, pytestcon
         loads(text.replace(f"steps: {option}", "steps: all"))
 
 
+def test_a_proof_names_the_limits_that_its_user_has_not_chosen():
+    locked = no_deadlock(lambda: shop(has_lock=True))
+    assert "for up to 1 preemption" in str(check(locked))
+    assert check(no_deadlock(lambda: greeter(reads_all=True))).covers == "up to 1 partial read"
+    assert not check(no_deadlock(lambda: shop(has_lock=True, preemptions=2))).covers
+
+
 def test_a_zero_that_is_written_out_is_kept():
     assert check(no_deadlock(shop, preemptions=0), by=bfs()).holds
     assert check(no_deadlock(greeter, cuts=0), by=bfs()).holds

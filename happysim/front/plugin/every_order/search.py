@@ -180,8 +180,9 @@ class Search:
         if isinstance(verdict, Holds):
             is_single = not verdict.bounds and has_one_schedule(initial_world(report.scenario, ""))
             extent = Extent.ONE_SCHEDULE if is_single else Extent.EXHAUSTIVE
-            within = f"{extent.value} within {verdict.bounds}" if verdict.bounds else ""
-            return Result(extent, "", verdict.notes, within)
+            within = f" within {verdict.bounds}" if verdict.bounds else ""
+            covers = f", for {verdict.covers}" if verdict.covers and not is_single else ""
+            return Result(extent, "", verdict.notes, f"{extent.value}{within}{covers}")
         assert isinstance(verdict, Unknown)
         if verdict.doubts:
             line = order_options.allows_line(self.test.is_marked)
