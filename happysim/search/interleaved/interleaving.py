@@ -236,15 +236,24 @@ class Interleaving(TurnLoop):
     def turns_of_others(self) -> Turns:
         """Give each sampler, and the prover, the work that is due at the search's counts."""
         for entry in self.entries:
-            if (work := math.ceil(entry.work(self.spent))) > 0 and self.wants_runs():
-                for _ in turn_of(self.runs_of(self.started(entry), work), self.wants_runs):
-                    yield
-                    if self.proofs.is_overdue(self.other_work):
-                        yield from self.proof_turn(self.due_proof())
+            yield from self.turn_of_sampler(entry)
         if self.shares.has_begun(self.spent):
             yield from self.proof_turn(self.due_proof())
         if self.only_sampled() and not self.proofs.proved:
             self.is_decided = not (self.undecided() or self.shares.is_young(self.spent))
+
+    def turn_of_sampler(self, entry: Entry) -> Turns:
+        """Give `entry` its work. That may be the whole budget, so others can interrupt it."""
+        work = math.ceil(entry.work(self.spent))
+        if work <= 0 or not self.wants_runs():
+            return
+        first = self.entries[0]
+        for _ in turn_of(self.runs_of(self.started(entry), work), self.wants_runs):
+            yield
+            if first.sampler is None:
+                yield from self.turn_of_sampler(first)
+            if self.proofs.is_overdue(self.other_work):
+                yield from self.proof_turn(self.due_proof())
 
     def due_proof(self) -> Iterator[None]:
         return self.proofs.take_turn(self.spent, self.other_work, self.spare_work, self.with_runs())

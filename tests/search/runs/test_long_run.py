@@ -15,9 +15,11 @@ from happysim import (
     call,
     check,
     duplicating,
+    explore,
     message,
     on,
     ordered,
+    portfolio,
     quiescent,
     remote,
     shrink,
@@ -26,6 +28,7 @@ from happysim import (
 )
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs.long_run import LongRun
+from happysim.spec.budget import Budget
 from happysim.spec.scenario import Bounds
 
 CLIENTS = "abcd"
@@ -149,6 +152,14 @@ def test_the_default_finds_the_end_of_a_thousand_calls() -> None:
     verdict = check(always(clients, count=250)(one_is_busy), workers=1)
     assert verdict.broken
     assert len(verdict.schedule) == 2000
+
+
+def test_it_gets_a_turn_if_one_turn_of_guided_runs_would_take_the_whole_budget() -> None:
+    def scan() -> World:
+        return World.of(Store("s"), Client("a", style="gather", count=100))
+
+    prop = always(scan)(one_is_busy)
+    assert explore(scan, prop, by=portfolio(workers=1), budget=Budget(5))[prop].broken
 
 
 @pytest.mark.slow
