@@ -37,6 +37,7 @@ from happysim.model.program_form import (
 from happysim.sandbox.watchdog import Hang, Stall
 from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.programs.endless_runs import Search, endless_run
+from happysim.search.stages.checkpoints import without_checkpoint
 from happysim.search.stages.past_exceptions import exception_in, without_proofs
 from happysim.spec.budget import (
     SECOND,
@@ -353,7 +354,8 @@ class _SecondSearch:
     def _limits(self) -> Bounds:
         """Return the limits: those of a proof again, and a part of those of a sample."""
         first = self._first
-        bounds = replace(self._bounds, coverage=False, budget=self._budget())
+        policy = without_checkpoint(self._bounds.by)  # That file has the first search's states.
+        bounds = replace(self._bounds, by=policy, coverage=False, budget=self._budget())
         if bounds.seconds is not None:
             left = max(1e-9, bounds.seconds - first.seconds)
             bounds = replace(bounds, seconds=left if bounds.has_time_limit else Turn(left))
