@@ -280,8 +280,10 @@ class Checkpoint:
         checker.waiting_worlds = int(head.get("waiting", 0))
         if "judged" in head:
             changed = not head["modules"].items() <= to.modules.items()
+            # Only an evaluation shows whether a property looks inside a random id.
+            has_ids = any(process.site.ids.are_drawn for process in tables.processes)
             evaluation_journal.restore(
-                tables, checker.journaled, head["judged"], reevaluate=changed
+                tables, checker.journaled, head["judged"], reevaluate=changed or has_ids
             )
 
 

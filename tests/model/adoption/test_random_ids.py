@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 
 from happysim import Node, World, action, adopt, always, bfs, check, explore, remote
+from happysim.kernel.switch import kernel
 from happysim.sans_io import Timeout, connect
 from happysim.spec import gate
 from happysim.trace.file.format import dumps
@@ -366,3 +367,35 @@ def test_the_guard_of_a_node_without_adopted_objects_is_seen():
         return not world["b"].has_lost
 
     assert check(never_loses, by=bfs()).is_sampled
+
+
+@pytest.mark.skipif(kernel().name != "native", reason="only the native kernel has checkpoints")
+@pytest.mark.parametrize("is_less", [False, True])
+def test_the_second_search_leaves_the_checkpoint_alone(tmp_path, is_less):
+    @always(bank, form="hex")
+    def has_one_order(world):
+        teller = world["a"]
+        return teller.own is None or (teller.own < teller.other) == is_less
+
+    assert check(has_one_order, by=bfs(checkpoint=tmp_path / "saved", every=1e-6)).broken
+
+
+class Ager(Teller):
+    age: int = 0
+
+    @action(when=lambda self: self.own is not None and self.age < 40)
+    def grow(self, host):
+        self.age += 1
+
+
+@pytest.mark.skipif(kernel().name != "native", reason="only the native kernel has checkpoints")
+def test_a_resumed_search_knows_that_a_property_has_looked_inside_an_id(tmp_path):
+    def verdict(**limits):
+        @always(lambda: World.of(Ager("a", adopt(Mint), "hex", "")))
+        def starts_well(world):
+            return world["a"].age != 1 or not world["a"].own.startswith("zz")
+
+        return explore(starts_well.scenario, starts_well, **limits)[starts_well]
+
+    assert not verdict(by=bfs(checkpoint=tmp_path / "saved"), max_worlds=20).holds
+    assert verdict(by=bfs(resume=tmp_path / "saved")).is_sampled
