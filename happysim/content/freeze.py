@@ -239,7 +239,7 @@ def _sorted_iterator(elements: Any) -> Iterator[Any] | None:
     """Return an iterator over a built-in set in canonical order, unless its elements have none."""
     try:
         if not EXACT_ATOMS.issuperset(map(type, elements)):
-            freeze(elements)
+            freeze(frozenset(elements))  # A subclass itself could not be frozen.
     except FreezeError:
         return None
     return iterator_in_order(elements)

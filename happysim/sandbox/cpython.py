@@ -466,15 +466,6 @@ def _word_of(kind: type, word: int) -> ctypes.c_void_p:
     return ctypes.c_void_p.from_address(_id(kind) + word * ctypes.sizeof(ctypes.c_void_p))
 
 
-def overwrite_class(value: object, kind: type) -> None:
-    """Make `value` an instance of `kind`, which has the same layout, even if one is written in C.
-
-    No reference is counted. So the caller must keep both alive until it has undone that.
-    """
-    address = _id(value) + object.__basicsize__ - ctypes.sizeof(ctypes.c_void_p)
-    ctypes.c_void_p.from_address(address).value = _id(kind)
-
-
 def deallocator_of(kind: type) -> int:
     """Return the address of the C function that frees the objects of `kind`."""
     return int(_slot_of(kind, 52) or 0)  # Py_tp_dealloc

@@ -13,16 +13,20 @@ from __future__ import annotations
 
 import dis
 import sys
-from collections.abc import Callable, Iterator
-from functools import cache, partial
+from collections.abc import Callable
 from types import BuiltinFunctionType, CodeType, FrameType
 from typing import Any, NamedTuple
 
 from happysim.sandbox.code_observer import monitor_instructions, shim_tool
-from happysim.sandbox.cpython import overwrite_class
 from happysim.sandbox.intercept import here
 from happysim.sandbox.ownership import Owner, owner_of_file
-from happysim.sandbox.stacks import class_address_in, is_supported, operands, slots_in_use
+from happysim.sandbox.stacks import (
+    class_address_in,
+    is_supported,
+    operands,
+    replace_operand,
+    slots_in_use,
+)
 
 _MONITORING: Any = getattr(sys, "monitoring", None)
 _FUNCTIONS = ("extend", "list", "sorted")
@@ -41,8 +45,6 @@ _ADD_IN_PLACE = next(
 _SET_ADDRESSES = id(set), id(frozenset)
 # Unique among live objects, like `id`, but it calls no audit hook.
 _address = object.__hash__
-# By address: the sets whose next read is redirected, each with the function that takes it.
-_REDIRECTED: dict[int, tuple[Any, Callable[[Any], Iterator[Any]]]] = {}
 
 
 class _Read(NamedTuple):
@@ -57,9 +59,12 @@ class _Read(NamedTuple):
 
 
 class DirectReads:
-    """Calls `report` with each built-in set that a list is about to read, and the reading frame."""
+    """Calls `report` with each built-in set that a list is about to read, and the reading frame.
 
-    def __init__(self, report: Callable[[Any, FrameType], None]) -> None:
+    If that returns a value, the list reads it in place of the set.
+    """
+
+    def __init__(self, report: Callable[[Any, FrameType], object | None]) -> None:
         self._report = report
         self._tool: int | None = None
         self._observes_all = False
@@ -99,8 +104,6 @@ class DirectReads:
         self._builders.clear()
         self._tool = None
         self._observes_all = False
-        for elements, _ in list(_REDIRECTED.values()):  # Their instruction has failed.
-            _restore(elements)
 
     def _on_start(self, code: CodeType, offset: int) -> Any:
         address = _address(code)
@@ -138,7 +141,9 @@ class DirectReads:
             self.observe_all()
         values = operands(frame, read.size)
         if read.size == 1 or _fills_list(values[0]):
-            self._report(values[read.place], frame)
+            substitute = self._report(values[read.place], frame)
+            if substitute is not None:
+                replace_operand(frame, read.slot, substitute)
         return None
 
 
@@ -146,34 +151,6 @@ def is_in_handler() -> bool:
     """Return whether the running code is to iterate over built-in sets in sorted order."""
     sandbox = here.sandbox
     return here.sorts_sets if sandbox is None else sandbox.sorts_sets
-
-
-def redirect_next_read(elements: Any, iterate: Callable[[Any], Iterator[Any]]) -> None:
-    """Let the list that is about to read the built-in set `elements` use `iterate(elements)`.
-
-    Only a set of the exact class is read directly, so it belongs to a subclass until then.
-    """
-    _REDIRECTED[_address(elements)] = elements, iterate
-    base: Any = type(elements)
-    overwrite_class(elements, _subclass_of(base))
-
-
-class _Redirected:
-    """The `__iter__` of a redirected set. It leaves no frame between the reader and `iterate`."""
-
-    def __get__(self, elements: Any, kind: type | None = None) -> Any:
-        return self if elements is None else partial(_restore(elements), elements)
-
-
-@cache
-def _subclass_of(base: type) -> type:
-    return type(base.__name__, (base,), {"__slots__": (), "__iter__": _Redirected()})
-
-
-def _restore(elements: Any) -> Callable[[Any], Iterator[Any]]:
-    """Give `elements` its class back, and return the function that takes its read."""
-    overwrite_class(elements, set if isinstance(elements, set) else frozenset)
-    return _REDIRECTED.pop(_address(elements))[1]
 
 
 def _fills_list(first: Any) -> bool:
@@ -206,14 +183,16 @@ def _possible_reads(code: CodeType) -> dict[int, _Read]:
     for step in dis.get_instructions(code):
         start = step.positions and (step.positions.lineno, step.positions.col_offset)
         size = 0
+        # After a jump, as in `names or []`, the operand may come from another instruction.
+        is_literal = previous in _LITERALS and not step.is_jump_target
         if step.opname.startswith("LOAD_") and type(step.argval) is str:
             if step.argval in _FUNCTIONS:
                 starts.add(start)
         elif step.opname in _BESIDE_ARGUMENTS and start in starts and step.argval:
             size = step.argval + _BESIDE_ARGUMENTS[step.opname]
-        elif step.opname == "LIST_EXTEND" and previous not in _LITERALS:
+        elif step.opname == "LIST_EXTEND" and not is_literal:
             size = 1
-        elif (step.opname, step.argrepr) == ("BINARY_OP", "+=") and previous not in _LITERALS:
+        elif (step.opname, step.argrepr) == ("BINARY_OP", "+=") and not is_literal:
             size = 2
         if size and (top := slots_in_use(code, step.offset)) is not None:
             # With keywords it is the first argument, which follows the function and its `self`.

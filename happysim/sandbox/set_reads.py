@@ -1,7 +1,7 @@
 """Intercepts each read of a built-in set that can reveal its order.
 
-A handler gets the elements in sorted order. A program or an adopted object gets Python's order, and
-its sandbox sees the read. Any other code is not affected.
+A handler or a property gets the elements in sorted order. A program or an adopted object gets
+Python's order, and its sandbox sees the read. Any other code is only slowed.
 
 A class written in C is iterated through a slot, which points to our method throughout a check, and
 while a spawned node is up. The slot of a subclass always looks the method up after that.
@@ -23,7 +23,7 @@ from happysim.sandbox.cpython import (
     attribute_writer,
     is_in_c,
 )
-from happysim.sandbox.direct_set_reads import DirectReads, is_in_handler, redirect_next_read
+from happysim.sandbox.direct_set_reads import DirectReads, is_in_handler
 from happysim.sandbox.intercept import apply_patches, here
 from happysim.sandbox.patching import CALLS, PATCHES, Patch
 from happysim.sandbox.stacks import IN_PLACE_OF_C
@@ -151,11 +151,21 @@ def _text(elements: Any) -> str:
     return text
 
 
-def _before_direct_read(elements: Any, caller: FrameType) -> None:
+class _IteratedSet(set[Any]):
+    """A copy that a list reads through `__iter__`, because it is not of the exact class.
+
+    Other threads may use the original, and other observers of the instruction must still see a set.
+    """
+
+    __slots__ = ()
+
+
+def _before_direct_read(elements: Any, caller: FrameType) -> _IteratedSet | None:
     if is_in_handler():
-        redirect_next_read(elements, _iterate)
-    elif SET_SLOTS.is_entered:
+        return _IteratedSet(elements)
+    if SET_SLOTS.is_entered:
         _show_to_sandbox(elements, caller)
+    return None
 
 
 _METHODS: dict[tuple[type, str], Any] = {

@@ -75,6 +75,8 @@ _COLLECTIONS = (list, tuple, set)
 # The code of our functions that replace one in C. A stack is read as if it lacked their frames.
 IN_PLACE_OF_C: set[CodeType] = set()
 _object_at = _ctypes.PyObj_FromPtr
+_add_reference = ctypes.PYFUNCTYPE(None, ctypes.c_void_p)(("Py_IncRef", ctypes.pythonapi))
+_drop_reference = ctypes.PYFUNCTYPE(None, ctypes.c_void_p)(("Py_DecRef", ctypes.pythonapi))
 _RUN_IN_CONTEXT = contextvars.Context.run.__qualname__
 
 
@@ -224,6 +226,17 @@ def class_address_in(frame: FrameType, slot: int) -> int:
     address = _MEMORY[(base + _SLOTS) // _WORD + slot]
     class_address: int = _MEMORY[address // _WORD + 1]
     return class_address
+
+
+def replace_operand(frame: FrameType, slot: int, value: object) -> None:
+    """Put `value` in place of the operand in `slot` of `frame`; see `operands`."""
+    index = (_base(frame) + _SLOTS) // _WORD + slot
+    old = _MEMORY[index]
+    # In this order, an interrupt can only leak a reference.
+    _add_reference(_id(value))
+    _MEMORY[index] = _id(value)
+    if not old & 1:  # A slot with that tag has only borrowed its reference.
+        _drop_reference(old)
 
 
 def operand_addresses(frame: FrameType) -> list[int]:

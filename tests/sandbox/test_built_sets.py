@@ -3,7 +3,11 @@
 import asyncio
 import heapq
 import itertools
+import sys
+import threading
 from collections import Counter, deque
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -55,6 +59,19 @@ def added(words):
     return found
 
 
+def added_unless_empty(words):
+    found = []
+    found += words or []
+    return found
+
+
+def after_failed_read(words):
+    kind = type(words)
+    with suppress(TypeError):
+        list(words, unknown=1)
+    return type(words) is kind and list(words)
+
+
 def unpacked(words):
     first, *rest = words
     return [first, *rest]
@@ -65,6 +82,9 @@ READS = {
     "pop": popped,
     "extend": extended,
     "+=": added,
+    "+= or": added_unless_empty,
+    "star or": lambda words: [*(words or ())],
+    "failed": after_failed_read,
     "unpack": unpacked,
     "list": lambda words: list(words),  # noqa: PLW0108
     "star": lambda words: [*words],
@@ -124,6 +144,25 @@ def test_each_read_is_sorted_in_a_simulation():
     assert simulate(reader(), until=10).world["a"].wrong == ()
 
 
+class Pairer(Node):
+    kind: str
+    pairs: tuple[tuple[str, int], ...] = ()
+
+    @action
+    def pair(self, host):
+        build = {"set": set, "subclass": Words}[self.kind]
+        self.pairs = tuple([*build((word, 0) for word in WORDS)])  # noqa: C409
+
+
+@pytest.mark.parametrize("kind", ["set", "subclass"])
+def test_tuples_are_sorted(kind):
+    @always(lambda: World.of(Pairer("a", kind)))
+    def is_sorted(world):
+        return [word for word, _ in world["a"].pairs] in ([], WORDS)
+
+    assert check(is_sorted, by=bfs()).exhaustive
+
+
 class Asked(Node):
     @remote
     def read(self, host) -> tuple[str, ...]:
@@ -138,9 +177,47 @@ def test_each_read_is_sorted_under_spawn():
     assert asyncio.run(main()) == ()
 
 
+class Sharer(Node):
+    @remote
+    def read(self, host) -> bool:
+        references = sys.getrefcount(CONSTANT)
+        is_sorted = all(list(CONSTANT) == WORDS for _ in range(2000))
+        return is_sorted and sys.getrefcount(CONSTANT) <= references + 10
+
+
+def test_another_thread_may_read_a_set_that_a_spawned_node_reads():
+    is_over = threading.Event()
+    before = list(CONSTANT)
+
+    def keeps_order():
+        while not is_over.is_set():
+            if type(CONSTANT) is not set or list(iter(CONSTANT)) != before:
+                return False
+        return True
+
+    async def main():
+        async with spawn(World.of(Sharer("a"))) as cluster:
+            return await cluster.call("a", Sharer.read())
+
+    interval = sys.getswitchinterval()
+    sys.setswitchinterval(1e-5)
+    with ThreadPoolExecutor(1) as pool:
+        other = pool.submit(keeps_order)
+        try:
+            assert asyncio.run(main())
+        finally:
+            is_over.set()
+            sys.setswitchinterval(interval)
+    assert other.result()
+
+
+def test_each_read_is_sorted_in_a_property():
+    assert check(always(reader)(lambda world: not misread()), by=bfs()).exhaustive
+
+
 def test_other_code_keeps_the_order_of_python():
     before = list(CONSTANT)
-    assert check(always(reader)(lambda world: list(CONSTANT) == before), by=bfs()).holds
+    reader().follow("act a read")  # A single step leaves the patches in place.
     assert list(CONSTANT) == before
 
 
