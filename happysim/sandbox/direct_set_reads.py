@@ -67,14 +67,16 @@ class DirectReads:
     def __init__(self, report: Callable[[Any, FrameType], object | None]) -> None:
         self._report = report
         self._tool: int | None = None
+        self._files: frozenset[str] | None = None
         self._observes_all = False
         # By address: the code that is observed, and its reads by offset.
         self._observed: dict[int, tuple[CodeType, dict[int, _Read]]] = {}
         # The addresses of those that may build a set.
         self._builders: set[int] = set()
 
-    def start(self) -> None:
-        """Observe until `stop`. Each such switch instruments all code again."""
+    def start(self, files: frozenset[str] | None) -> None:
+        """Observe `files`, or all for None, until `stop`. Each switch instruments all code."""
+        self._files = files
         tool = self._tool = shim_tool() if is_supported() else None
         if tool is None:
             return
@@ -117,6 +119,8 @@ class DirectReads:
 
     def _add(self, code: CodeType) -> None:
         if self._tool is None or owner_of_file(code.co_filename) not in _CHECKED:
+            return
+        if self._files is not None and code.co_filename not in self._files:
             return
         if _may_build_set(code):
             self._builders.add(_address(code))

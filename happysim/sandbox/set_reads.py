@@ -195,7 +195,7 @@ class _SetMethods:
     """Keeps `_METHODS` in place, for as long as they have a holder."""
 
     def __init__(self) -> None:
-        self.holders: set[object] = set()
+        self.holders: dict[object, frozenset[str] | None] = {}
         self._lock = threading.RLock()
         self._patches = [_patch_of(kind, name, ours) for (kind, name), ours in _METHODS.items()]
         self._slots = PythonSlots((kind, name) for kind, name in _METHODS if name.startswith("__"))
@@ -203,28 +203,42 @@ class _SetMethods:
     def is_held_by(self, holder: object) -> bool:
         return holder in self.holders
 
-    def hold(self, holder: object, is_held: bool) -> None:
-        """Add `holder` if it `is_held`, or else remove it."""
+    def hold(self, holder: object, is_held: bool, files: frozenset[str] | None = None) -> None:
+        """Add `holder` if it `is_held`, or else remove it.
+
+        If it gives `files`, it needs the direct reads of those alone, and other code stays fast.
+        """
         with self._lock:
             was_in_place = bool(self.holders)
+            files_before = self._files()
             if is_held:
-                self.holders.add(holder)
+                self.holders[holder] = files
             else:
-                self.holders.discard(holder)
+                self.holders.pop(holder, None)
             if self.holders and not was_in_place:
                 self._apply()
             elif was_in_place and not self.holders:
                 self._undo()
+            if LISTS_READ_SETS_DIRECTLY and self._files() != files_before:
+                _DIRECT_READS.stop()
+                if self.holders:
+                    _DIRECT_READS.start(self._files())
+
+    def _files(self) -> frozenset[str] | None:
+        """Return the files whose direct reads some holder needs, or None for all."""
+        needed: frozenset[str] = frozenset()
+        for files in self.holders.values():
+            if files is None:
+                return None
+            needed |= files
+        return needed
 
     def _apply(self) -> None:
         for patch in self._patches:
             patch.apply()
         self._slots.__enter__()
-        if LISTS_READ_SETS_DIRECTLY:
-            _DIRECT_READS.start()
 
     def _undo(self) -> None:
-        _DIRECT_READS.stop()
         self._slots.__exit__()
         for patch in self._patches:
             patch.undo()

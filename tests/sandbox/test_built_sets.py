@@ -24,6 +24,7 @@ from happysim import (
     simulate,
     spawn,
 )
+from happysim.sandbox.code_observer import shim_tool
 from happysim.spec import gate
 
 # Enough strings that the order of their hashes is almost never the sorted one.
@@ -175,6 +176,21 @@ def test_each_read_is_sorted_under_spawn():
             return await cluster.call("a", Asked.read())
 
     assert asyncio.run(main()) == ()
+
+
+@pytest.mark.skipif(sys.version_info < (3, 13), reason="no instruction is observed before 3.13")
+def test_a_spawned_node_does_not_slow_code_that_it_cannot_reach():
+    application = {}
+    exec(compile("def listed(names): return list(names)", "application.py", "exec"), application)
+    listed = application["listed"]
+
+    async def main():
+        async with spawn(World.of(Asked("a"))) as cluster:
+            await cluster.call("a", Asked.read())
+            listed(CONSTANT)
+            return sys.monitoring.get_local_events(shim_tool(), listed.__code__)
+
+    assert not asyncio.run(main())
 
 
 class Sharer(Node):
