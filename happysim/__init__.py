@@ -14,7 +14,7 @@ from happysim._alias import AliasModules
 from happysim._lazy import MissingModules, PublicNames
 from happysim.sandbox.other_tools import RealImports
 
-__version__ = "0.11.0"
+__version__ = "0.12.0"
 
 sys.modules[__name__].__class__ = PublicNames
 # First, or a file of the package would be loaded a second time under the alias.
