@@ -44,6 +44,9 @@ class VirtualSystem(ABC):
     has_local_zone = False
     # After `random.seed(...)` the functions of `random` draw from this generator.
     seeded: random.Random | None = None
+    # Whether the code has chosen its state, unlike the one that `random.getstate` has made up.
+    is_seeded = False
+    made_up_state: Any = None
 
     @abstractmethod
     def elapsed_ns(self, caller: FrameType) -> int:
@@ -85,6 +88,7 @@ class VirtualSystem(ABC):
         """Emulate `random.seed`."""
         self.seeded = random.Random(0)
         self.seeded.seed(*given, **named)
+        self.is_seeded = (given[0] if given else named.get("a")) is not None
 
     @cached_property
     def chosen(self) -> random.Random:
@@ -204,6 +208,7 @@ def _get_state(system: VirtualSystem, caller: FrameType) -> Any:
     """Emulate `random.getstate`. The state has to decide all later draws, so they need a seed."""
     if system.seeded is None:
         system.seeded = random.Random(system.default_seed())
+        system.made_up_state = system.seeded.getstate()
     return system.seeded.getstate()
 
 
@@ -211,6 +216,7 @@ def _set_state(system: VirtualSystem, caller: FrameType, state: Any) -> None:
     generator = random.Random(0)
     generator.setstate(state)
     system.seeded = generator
+    system.is_seeded = state != system.made_up_state
 
 
 def _entropy(system: VirtualSystem, caller: FrameType, size: int, flags: int = 0) -> bytes:

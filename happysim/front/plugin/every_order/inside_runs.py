@@ -16,7 +16,7 @@ import sys
 import time
 import unittest
 import warnings
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
@@ -52,6 +52,9 @@ ON_STOCK = SimpleNamespace(
 )
 # By the sandbox of each run of a Hypothesis test: the texts that it has passed to `note`.
 NOTES_OF_EXAMPLE: WeakKeyDictionary[Any, list[str]] = WeakKeyDictionary()
+# The `names` of the wider fixtures that `fixture_changes.py` compares: with `values` in the runs of
+# a search, and with `watch` in one more `run`.
+WATCHED = SimpleNamespace(names=(), values=None, watch=None, run=None)
 REJECTED = Note(NoteKind.PYTEST_OUTCOME, "a run has rejected its example", detail=("reject", ""))
 RETURNED = Note(NoteKind.PYTEST_OUTCOME, "a run has returned a value", detail=("return", ""))
 
@@ -193,7 +196,9 @@ def _calls(calls: tuple[Call, ...], ends: list[Any]) -> Generator[Callable[[], A
     """Make `calls`, and add the teardown of each fixture to `ends`."""
     values: list[Any] = []
     named: dict[str, Any] = {}
+    watched: dict[str, list[Any]] = {}
     for name, function, later, is_movable in calls:
+        known = len(ends)
         given = {key: values[number] for key, number in later}
         if isinstance(request := function.keywords.get("request"), pytest.FixtureRequest):
             given["request"] = _Request(request, named, ends)
@@ -213,6 +218,25 @@ def _calls(calls: tuple[Call, ...], ends: list[Any]) -> Generator[Callable[[], A
                 _run().loop.note(RETURNED)
         values.append(value)
         named[name] = value
+        if name in WATCHED.names:
+            watched.setdefault(name, []).append([value, *ends[known:]])
+            yield from _watch(name, watched, ends)
+
+
+def _watch(name: str, parts: dict[str, list[Any]], ends: list[Any]) -> Iterator[Callable[[], Any]]:
+    """Have the `parts` of the fixtures up to `name` hashed now, and before its teardown."""
+    if (run := WATCHED.run) is not None and run.sandbox is here.sandbox:
+        yield partial(WATCHED.watch.after_setup, run, name, parts)
+        ends.append((True, partial(WATCHED.watch.before_teardown, run, name, parts)))
+        ends.insert(0, (False, partial(WATCHED.watch.at_end, run)))
+    elif len(parts) == len(WATCHED.names):
+        _add_values(parts, is_fresh=True)
+        ends.append((False, partial(_add_values, parts, is_fresh=False)))
+
+
+def _add_values(parts: dict[str, list[Any]], is_fresh: bool) -> None:
+    if here.sandbox is not None and WATCHED.values is not None:
+        WATCHED.values.add(here.sandbox, parts, is_fresh)
 
 
 def _teardown(ends: list[Any]) -> Generator[Callable[[], Any], Any, None]:

@@ -6,13 +6,17 @@ It takes the likeliest schedule: short delays, and simultaneous events in the or
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from typing import Any
 from zlib import crc32
 
 import pytest
 
+from happysim.content.overriding import overriding
+from happysim.front.plugin.every_order.fixture_changes import FixtureWatch, SearchedValues
 from happysim.front.plugin.every_order.ignored_errors import warn_of_unclosed_loop
+from happysim.front.plugin.every_order.inside_runs import WATCHED
 from happysim.front.plugin.every_order.kept_effects import Effects
 from happysim.programs.errors import StartAgain
 from happysim.programs.schedulers.runs.random_run import RandomRun
@@ -65,13 +69,46 @@ def run_and_keep(item: pytest.Function, isolation: Isolation, seconds: float | N
 
 
 @contextmanager
-def _ended_run(
+def watching(names: list[str], isolation: Callable[[], Isolation]) -> Iterator[None]:
+    """Let the runs in the block hash the fixtures `names`, for `unchanged_fixtures`."""
+    values = SearchedValues(names, isolation)
+    with overriding(WATCHED, "names", names), overriding(WATCHED, "values", values):
+        yield
+
+
+def unchanged_fixtures(
     item: pytest.Function, isolation: Isolation, seconds: float | None
+) -> dict[str, list[str]]:
+    """Run the test `item` inside `watching`, and return `FixtureWatch.unchanged` for that run."""
+    folder: Any = item.funcargs.get("tmp_path")
+
+    def watch(instance: Instance) -> None:
+        WATCHED.watch = FixtureWatch(WATCHED.values, folder)
+        WATCHED.run = instance
+
+    try:
+        with _ended_run(item, isolation, seconds, watch):
+            unchanged: dict[str, list[str]] = WATCHED.watch.unchanged()
+            return unchanged
+    except Exception:
+        # A fixture cannot be hashed, or the test has failed, for which the pauses may be to blame.
+        return {}
+    finally:
+        WATCHED.watch = WATCHED.run = None
+
+
+@contextmanager
+def _ended_run(
+    item: pytest.Function,
+    isolation: Isolation,
+    seconds: float | None,
+    prepare: Callable[[Instance], None] = lambda instance: None,
 ) -> Iterator[Effects]:
     # The values that one test keeps must differ from those that the next one draws.
     seed = 1 + crc32(item.nodeid.encode())
     while True:
         instance = Instance(isolation, TURNS_MAX)
+        prepare(instance)
         run = _LikeliestRun(instance, seed)
         try:
             with Watchdog(seconds, None), interruptible():

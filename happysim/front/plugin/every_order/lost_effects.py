@@ -9,10 +9,11 @@ from __future__ import annotations
 import gc
 import logging
 import os
+import random  # noqa: TID251 - it gets the state that a test has seeded
 import sys
 import warnings
 from collections.abc import Callable, Iterator, Mapping
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import chain
 from types import FunctionType, ModuleType
 from typing import Any, NamedTuple
@@ -20,6 +21,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from happysim.front.plugin.every_order.async_fixtures import SetUpInEachRun, declared_function
+from happysim.front.plugin.every_order.fixture_changes import STATISTIC, STATISTIC_MODULE
 from happysim.front.plugin.every_order.kept_effects import STARTED_MOCKS
 from happysim.front.plugin.every_order.kept_files import changed_paths
 from happysim.front.plugin.every_order.reach import Reach, Variable, is_of_pytest
@@ -30,10 +32,13 @@ from happysim.programs.heap.places import Attributes, Entries, Held, Items, OfTh
 from happysim.programs.shims.files.overlay import is_below, system
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Isolation
-from happysim.sandbox.cpython import ATOMS, dict_of
-from happysim.sandbox.ownership import Owner
+from happysim.programs.threads.thread import is_pooled
+from happysim.sandbox.cpython import ATOMS, dict_of, local_values
+from happysim.sandbox.ownership import Owner, Ownership
 
 _ABSENT = object()
+# A run replaces these attributes of an older `ThreadPoolExecutor`.
+_OF_WORKERS = ("_happysim_is_own", "_threads", "_idle_semaphore", "_work_queue")
 _SCOPES: dict[str, Any] = {"class": pytest.Class, "module": pytest.Module}
 
 
@@ -66,12 +71,19 @@ class LeftBehind:
         # The names of what any code may depend on without naming it, such as the environment.
         self._shared: set[str] = set()
         self._temporary_paths: set[str] = set()
+        # The state of the generator of `random` after the latest run, if that has seeded it.
+        self._random_state: Any = None
+        # The wider fixtures of each run that the test is known to leave as they were, each with
+        # the other fixtures that may change it.
+        self.unchanged: dict[str, list[str]] = {}
 
     def add(self, run: Instance) -> None:
         """Add the changes of `run`, which has just ended and is swapped in."""
         isolation = self._isolation = run.isolation
         patches = run.sandbox.patches.in_effect()
-        undone = list(self._undone_by_teardown(patches))
+        undone = [*self._undone_by_teardown(patches), *_idle_workers(run)]
+        seeded = run.sandbox.seeded
+        self._random_state = seeded.getstate() if seeded and run.sandbox.is_seeded else None
         for place, held in isolation.changed().items():
             before = run.start.get(place, place.first)
             if differ(before, held):
@@ -167,6 +179,21 @@ class LeftBehind:
             elif type(place) is Items and owner is not warnings.filters:
                 yield "logging"
 
+    def keep_seed(self) -> None:
+        """Give `random` the state that a run has seeded, which is valid outside of any run."""
+        if self._random_state is not None:
+            random.setstate(self._random_state)
+
+    def fixtures_to_compare(self) -> list[str]:
+        """Return the wider fixtures of each run, unless it sets up a narrower one before them."""
+        wider = {name: value.number for name, _, value in self._of_each_run()}
+        for definition in self._item._request._fixture_defs.values():
+            value: Any = (definition.cached_result or [None])[0]
+            is_own = definition.scope == "function" and type(value) is SetUpInEachRun
+            if is_own and any(value.number < number for number in wider.values()):
+                return []
+        return list(wider)
+
     def losses(self, is_kept: bool) -> list[Loss]:
         """Return the changes that outlive the test. `is_kept`: those of one run were made real."""
         # The thread of a run has ended, and its last values with it.
@@ -183,12 +210,19 @@ class LeftBehind:
             if definition.scope != "function" and definition.cached_result is not None:
                 yield name, definition, definition.cached_result[0]
 
-    def _of_fixtures(self) -> Iterator[Loss]:
-        """Yield the wider fixtures of which each run has its own value."""
+    def _of_each_run(self) -> Iterator[tuple[str, Any, SetUpInEachRun]]:
+        """Yield the name, the node of the scope and the placeholder of each such wider fixture."""
         for name, definition, value in self._wider_values():
             if type(value) is SetUpInEachRun and self._is_users(value.function.__module__):
                 scope = self._item.getparent(_SCOPES.get(definition.scope, pytest.Session))
-                yield _of_fixture(name, scope or self._item)
+                yield name, scope or self._item, value
+
+    def _of_fixtures(self) -> Iterator[Loss]:
+        """Yield the wider fixtures of which each run has its own value, and may have changed it."""
+        scopes = {name: scope for name, scope, _ in self._of_each_run()}
+        for name in scopes:
+            if self.unchanged.get(name) != [] or STATISTIC_MODULE in sys.modules:
+                yield _of_fixture(self._item, name, scopes, self.unchanged.get(name))
 
     def _of_objects(self, changed: dict[int, Any]) -> Iterator[Loss]:
         """Yield those of the `changed` objects that a wider fixture or a global holds."""
@@ -211,8 +245,7 @@ class LeftBehind:
                 return
 
     def _is_users(self, module: object) -> bool:
-        isolation = self._isolation
-        return isolation is not None and isolation.config.ownership.of_module(module) is Owner.USER
+        return Ownership.of(self._item.module.__name__).of_module(module) is Owner.USER
 
 
 def _of_object(name: str, value: Any) -> Loss:
@@ -224,11 +257,41 @@ def _of_variable(space: Mapping[str, Any], name: str) -> Loss:
     return Loss(name, lambda item, reach: reach.has_variable(variable), variable=variable)
 
 
-def _of_fixture(name: str, scope: Any) -> Loss:
+def _of_fixture(
+    test: pytest.Item, name: str, scopes: dict[str, Any], changers: list[str] | None
+) -> Loss:
+    """Return the loss of the fixture `name` of `test`. `scopes` has the node of each fixture.
+
+    If only the fixtures `changers` have changed it, a test that shares those repeats the change.
+    """
+
+    def uses(item: pytest.Item, fixture: str) -> bool:
+        return fixture in getattr(item, "fixturenames", ()) and scopes[fixture] in item.listchain()
+
+    def shares(item: pytest.Item, fixture: str) -> bool:
+        return uses(item, fixture) and _parameter(item, fixture) is _parameter(test, fixture)
+
     def is_missed(item: pytest.Item, reach: Reach) -> bool:
-        return name in getattr(item, "fixturenames", ()) and scope in item.listchain()
+        is_repeated = changers is not None and all(shares(item, other) for other in changers)
+        return uses(item, name) and (not is_repeated or STATISTIC in reach.words)
 
     return Loss(name, is_missed, answer="give that fixture the scope of a function")
+
+
+def _parameter(item: pytest.Item, fixture: str) -> Any:
+    return getattr(getattr(item, "callspec", None), "params", {}).get(fixture)
+
+
+def _idle_workers(run: Instance) -> Iterator[tuple[Any, str]]:
+    """Yield each thread pool of `run` with each attribute for its workers, if new ones would do."""
+    workers = [thread for thread in run.loop.threads.all if is_pooled(thread.face)]
+    read_locals = partial(local_values, run.isolation.thread_locals)
+    for thread in workers:
+        if not thread.is_idle or any(thread.strand.ask(read_locals)):
+            return
+    for thread in workers:
+        if (pool := vars(thread.face)["_args"][0]()) is not None:
+            yield from ((pool, name) for name in _OF_WORKERS)
 
 
 def _of_path(path: str, base_folder: str) -> Loss:

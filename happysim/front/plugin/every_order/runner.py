@@ -124,7 +124,12 @@ def _check(test: CheckedTest) -> Result:
 
 
 def _open_losses(test: CheckedTest, is_kept: bool) -> tuple[list[Loss], list[Note]]:
-    """Return the lost changes of `test` that it does not accept, and notes on the others."""
+    """Return the lost changes of `test` that it does not accept, and notes on the others.
+
+    Its seed of `random` is never among them, because this keeps it.
+    """
+    if not _has_examples(test.item):  # Hypothesis restores the generator.
+        test.left_behind.keep_seed()
     losses = test.left_behind.losses(is_kept)
     allows = test.options.get("allows") or ()
     notes = {loss.name: answered(doubt_of(loss), allows) for loss in losses}

@@ -18,7 +18,7 @@ from happysim.front.plugin.every_order import order_options, real_servers
 from happysim.front.plugin.every_order.async_fixtures import repeats_fixtures
 from happysim.front.plugin.every_order.failures import Failure
 from happysim.front.plugin.every_order.inside_runs import ENDED, REJECTED, RETURNED, finds_no_server
-from happysim.front.plugin.every_order.last_run import run_and_keep
+from happysim.front.plugin.every_order.last_run import run_and_keep, unchanged_fixtures, watching
 from happysim.front.plugin.every_order.lost_effects import LeftBehind
 from happysim.front.plugin.every_order.schedules import always_fails, has_one_schedule
 from happysim.front.plugin.every_order.stock_asyncio import passes_on_stock
@@ -156,7 +156,9 @@ class Search:
             found = self.traces.still_broken(self.prop)
         if found:
             self._fail(*found)
-        with patched():  # Patching again would double the cost of the last run.
+        names = self.test.left_behind.fixtures_to_compare() if keeps_effects else []
+        # Patching again would double the cost of the last run.
+        with patched(), watching(names, lambda: self._isolation):
             verdict, report = self._explore()
             if not isinstance(verdict, Broken):
                 result = self._result_of(verdict, report)
@@ -200,10 +202,16 @@ class Search:
         """Run the test, which has passed, once more. Add to `result` what became of its effects."""
         # A server forgets a run, and the last run would ignore these bounds.
         is_bounded = any(self.options.get(name) for name in ("within", "assuming", "max_depth"))
-        if not (len(self.programs) > 1 or is_bounded or repeats_fixtures(self.item)):
-            with suppress(OutOfBudget):
-                is_kept = run_and_keep(self.item, self._isolation, self.test.seconds_left)
+        if len(self.programs) > 1 or is_bounded:
+            return result
+        seconds = self.test.seconds_left
+        left = self.test.left_behind
+        with suppress(OutOfBudget):
+            if not repeats_fixtures(self.item):
+                is_kept = run_and_keep(self.item, self._isolation, seconds)
                 return result._replace(has_kept_effects=is_kept)
+            if left.fixtures_to_compare():
+                left.unchanged = unchanged_fixtures(self.item, self._isolation, seconds)
         return result
 
     @property

@@ -51,8 +51,9 @@ class Preopened:
         return made
 
     def used(self, copies: dict[int, Any]) -> set[int]:
-        """Return those of `ids` whose `copies` a run has used, and so may have changed."""
-        return {key for key in self.ids if key in copies and _is_used(copies[key])}
+        """Return those of `ids` whose `copies` a run may have changed."""
+        used = {key for key in self.ids if key in copies and _is_used(copies[key])}
+        return used and used - self._databases.only_read(copies)
 
 
 def _is_used(copy: Any) -> bool:

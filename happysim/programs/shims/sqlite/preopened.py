@@ -28,6 +28,7 @@ _PRAGMAS = (
     *("synchronous", "cache_size", "reverse_unordered_selects", "query_only"),
 )
 _ATTRIBUTES = ("isolation_level", "row_factory", "text_factory")
+_OF_SHIM = ("_session", "_opener")
 _FUNCTIONS = "select distinct name, narg, type, flags from pragma_function_list where not builtin"
 _COLLATIONS = "select name from pragma_collation_list"
 _DETERMINISTIC = 0x800
@@ -62,6 +63,11 @@ class Preopened:
             sandboxed(None, Cursor.__init__, cursor, connection)
             cursor.row_factory, cursor.arraysize = real.row_factory, real.arraysize
         return made
+
+    def only_read(self, copies: dict[int, Any]) -> set[int]:
+        """Return the `id` of each connection whose copy among `copies` is still like it."""
+        copied = (each for each in self._originals if id(each.real) in copies)
+        return {id(each.real) for each in copied if each.is_like(copies[id(each.real)])}
 
 
 def _rows(connection: sqlite3.Connection, sql: str, *parameters: Any) -> list[Any]:
@@ -171,6 +177,19 @@ class _Original:
         if self.authorizer is not None:
             made._session.callbacks["set_authorizer",] = (self.authorizer,), {}
         return made
+
+    def is_like(self, made: Connection) -> bool:
+        """Return whether a run has left its copy `made` open, with the same data and settings."""
+        session = made._session
+        if session.is_closed or not session.has_only_read or session.callbacks or made.may_lock:
+            return False
+        own = {name: each for name, each in vars(made).items() if name not in _OF_SHIM}
+        old = getattr(self.real, "__dict__", {})
+        if own.keys() != old.keys() or any(own[name] is not old[name] for name in own):
+            return False
+        names = [name for name in (*_ATTRIBUTES, "autocommit") if hasattr(made, name)]
+        is_set_alike = all(getattr(made, name) == getattr(self.real, name) for name in names)
+        return is_set_alike and not made.total_changes
 
     def open(self, made: Connection) -> None:
         """Connect the copy `made` to the run's own database, with the original's settings."""

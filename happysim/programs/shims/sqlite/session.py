@@ -123,6 +123,8 @@ class Session:
         # `last_insert_rowid()`, `changes()` and `total_changes()`.
         self.counters = 0, 0, 0
         self.is_closed = False
+        # Whether all its statements were queries.
+        self.has_only_read = True
 
     def check_thread(self) -> None:
         """Raise `ProgrammingError`, as `check_same_thread` does, if another thread is the owner."""
@@ -196,6 +198,7 @@ class Session:
         if self.is_closed:
             attempt()  # It raises.
         word = first_word(sql)
+        self.has_only_read &= word in ("select", "with") and not is_write(word, sql)
         with self.mutex():
             try:
                 return self._run_recorded(connection, word, sql, parameters, attempt)
