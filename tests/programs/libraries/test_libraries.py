@@ -229,7 +229,8 @@ async def asks(request):
 
 def assert_one_is_granted(server, request, granted) -> None:
     def locking():
-        return World.of(server, *(program(n, asks, request(n), **QUICK) for n in ("ann", "bob")))
+        clients = [program(name, asks, request(name), **QUICK) for name in ("ann", "bob")]
+        return World.of(server, *clients, allows=["chance"])  # dflockd draws its tokens.
 
     @quiescent(locking)
     def one_has_it(world):
