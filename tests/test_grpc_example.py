@@ -82,7 +82,7 @@ def test_a_retry_deposits_twice_and_its_trace_replays(tmp_path) -> None:
     command = ["-m", "happysim", "check", "grpc_stubs/check_bank.py", "--show"]
     code, output, errors = python(*command, folder=tmp_path)
     assert code == 0, output + errors
-    assert "Holds (exhaustive)" in output
+    assert "Holds (exhaustive" in output
     assert output.count("Deposit(id='rent', amount=10)") == 2
     assert "__builtins__" not in output
 

@@ -49,7 +49,8 @@ async def deposit() -> None:
 
 def bank(checks_ids: bool = True) -> World:
     server = program("bank", Bank(checks_ids), daemon=True)
-    return World.of(server, program("ann", deposit), faults=Faults(drops=1))
+    # The transport draws a UUID for each request, and only compares those.
+    return World.of(server, program("ann", deposit), faults=Faults(drops=1), allows=["chance"])
 
 
 @always(bank)

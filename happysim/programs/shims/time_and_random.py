@@ -260,7 +260,10 @@ class ProgramSandbox(VirtualSystem, Sandbox):
             return
         caller = next(outer_callers(), None)
         if caller is not None and config.ownership.of_frame(caller) is Owner.USER:
-            text = f"only one value was tried for a UUID or a token ({place(caller)})"
+            text = (
+                f"only one value was tried for a UUID or a token ({place(caller)}); if the code "
+                'only compares it for equality, pass allows=["chance"]'
+            )
             config.notes.gaps.add(sampled(text, "one value per UUID", detail=FEWER_ORDERS))
 
     def serial(self) -> int:

@@ -33,6 +33,7 @@ def test_a_draw_makes_a_sample_that_says_where(name):
     verdict = check(prop, by=bfs())
     assert verdict.is_sampled
     assert "test_random_ids.py, line" in verdict.reason
+    assert 'allows=["chance"]' in verdict.reason
 
 
 def test_a_program_that_allows_randomness_keeps_its_proof():

@@ -221,7 +221,7 @@ def asks():
 
 def pair(client=asks, **faults):
     server = program("server", Server(), daemon=True)
-    return World.of(server, program("client", client), faults=Faults(**faults))
+    return World.of(server, program("client", client), faults=Faults(**faults), allows=["chance"])
 
 
 def verdict_or_error(scenario):
