@@ -182,7 +182,7 @@ def rebuilt(value: Any, parts: list[Any]) -> Any:
         base: Any = next(
             each for each in (property, classmethod, staticmethod) if each in kind.__mro__
         )
-        made = base.__new__(kind)
+        made = base.__new__(kind, *parts)
         base.__init__(made, *parts)
     if held := dict_of(value):
         vars(made).update(held)
