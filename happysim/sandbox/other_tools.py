@@ -85,8 +85,11 @@ def real_modules() -> Iterator[None]:
         yield
         return
     swaps: list[_Swap] = [(sys.modules, name, real) for name, real in hook.sysmodules.items()]
-    for owner, real, name in getattr(hook.patcher._stubs, "stubs", ()):
-        if isinstance(owner, ModuleType) and owner.__name__.startswith("happysim."):
+    packages = {"happysim", *hook.sysmodules}
+    for owner, *pair in getattr(hook.patcher._stubs, "stubs", ()):
+        # The order of these two depends on the release.
+        name, real = pair if isinstance(pair[0], str) else reversed(pair)
+        if isinstance(owner, ModuleType) and owner.__name__.partition(".")[0] in packages:
             swaps.append((vars(owner), name, real))
     at = sys.meta_path.index(hook)
     del sys.meta_path[at]
