@@ -50,7 +50,7 @@ _WORK_OF_BFS, _DEPTH_BEYOND = prices.SECOND // 6, 100
 # A small bound has a cheap proof and hides the most, so the runs get the same work after any proof.
 _WORK_OF_RUNS = 2 * prices.SECOND
 # The part of that for the long run: about as many steps as the default gives an endless one.
-_WORK_OF_LONG_RUN = prices.SECOND // 3
+_PART_FOR_LONG_RUN = 1 / 6
 _TITLE = "the sample beyond the bound"
 
 
@@ -249,10 +249,11 @@ class _Sample:
                     self._open.pop(prop, None)
             # The long run does not check monitors.
             for_long_run = [prop for prop in self._open if prop.sort is not Sort.MONITOR]
-        work = _WORK_OF_RUNS - _WORK_OF_LONG_RUN if for_long_run else _WORK_OF_RUNS
+        of_long_run = int(_PART_FOR_LONG_RUN * _WORK_OF_RUNS)
+        work = _WORK_OF_RUNS - of_long_run if for_long_run else _WORK_OF_RUNS
         self._check(scenario, for_runs, short_runs(seed, work, reached), work)
-        long_run = OneLongRun(seed, runs=1, workers=1, work=_WORK_OF_LONG_RUN)
-        self._check(scenario, for_long_run, long_run, _WORK_OF_LONG_RUN)
+        long_run = OneLongRun(seed, runs=1, workers=1, work=of_long_run)
+        self._check(scenario, for_long_run, long_run, of_long_run)
 
     def _check(
         self,
