@@ -402,7 +402,7 @@ prop = always(lambda: World.of(program("a", draws)))(lambda world: True)
 
 @pytest.mark.slow
 def test_an_endless_model_passes_a_long_check(checked):
-    _, (result,) = checked(f"prop = {STYLES['nodes']}", "--budget", "500", "--for", "3s")
+    _, (result,) = checked(f"prop = {STYLES['monitor']}", "--budget", "500", "--for", "3s")
     assert (result["status"], result["details"]["stopped"]) == ("passed", "seconds")
 
 

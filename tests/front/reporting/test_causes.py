@@ -180,6 +180,7 @@ class Stamper(Book):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("finer_steps")
 def test_the_clock_of_a_connected_object_is_an_assumption(
     monkeypatch,
 ) -> None:

@@ -420,7 +420,7 @@ def test_sqlalchemys_first_queries_are_no_steps(faults):
 async def by_asyncpg_pool():
     """Use a pool, in which asyncpg asks the server about a type that it does not know."""
     async with asyncpg.create_pool(URL, min_size=1, max_size=1) as pool:
-        await pool.fetchval("select array_agg(wallet) from wallet")
+        await pool.fetchval("select array_agg(wallet order by wallet) from wallet")
 
 
 @pytest.mark.slow
