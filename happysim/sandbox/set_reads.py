@@ -1,7 +1,7 @@
 """Intercepts each read of a built-in set that can reveal its order.
 
-A handler or a property gets the elements in sorted order. A program or an adopted object gets
-Python's order, and its sandbox sees the read. Any other code is only slowed.
+A handler gets the elements in sorted order. A program or an adopted object gets Python's order, and
+its sandbox sees the read. Any other code is only slowed.
 
 A class written in C is iterated through a slot, which points to our method throughout a check, and
 while a spawned node is up. The slot of a subclass always looks the method up after that.

@@ -227,10 +227,6 @@ def test_another_thread_may_read_a_set_that_a_spawned_node_reads():
     assert other.result()
 
 
-def test_each_read_is_sorted_in_a_property():
-    assert check(always(reader)(lambda world: not misread()), by=bfs()).exhaustive
-
-
 def test_other_code_keeps_the_order_of_python():
     before = list(CONSTANT)
     reader().follow("act a read")  # A single step leaves the patches in place.
