@@ -31,6 +31,7 @@ from happysim.sim.faults.network import Clog, Degrade, Echo, Partition
 from happysim.sim.faults.node import Crash, Drift, Jump, Pause, Skew
 from happysim.sim.nemesis import At, Randomly, plans_of, randomly
 from happysim.sim.overtime import DefaultCalm
+from happysim.sim.runtime.disk import Disk
 from happysim.sim.simulated_strategy import Simulated
 from happysim.sim.single_run import Knobs
 from happysim.sim.swarm import Menu, swarm
@@ -81,6 +82,11 @@ class _CyclingRuns(Simulated):
     run_steps: float = inf
     # If not 0, only a start of more seconds is waited for. The scenario then gets it as `start`.
     expected_start: float = 0.0
+    # Whether the caller's budgets let a crash lose unsynced writes.
+    forgets: bool = field(default=True, kw_only=True, repr=False)
+
+    def _disks(self, scenario: Scenario) -> Disk | None:
+        return super()._disks(scenario) if self.forgets else None
 
     @property
     def drawn_words(self) -> tuple[Any, ...]:
@@ -311,6 +317,7 @@ class Environment:
             core="all",
             workers=1,
             combinations=tuple(product(*choices)),
+            forgets=self.allows(LoseUnsynced()),
         )
 
     def swarm(

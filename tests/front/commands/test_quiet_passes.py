@@ -130,7 +130,9 @@ def set_size(path: Path, size: SearchSize | None) -> None:
 )
 def test_a_fix_passes_quietly_with_each_strategy(project: Project, strategy: str) -> None:
     unit = STRATEGIES[strategy]
-    path = saved(project, by(strategy))
+    # A simulation without a plan of faults would leave the declared drop as a doubt.
+    faults = "Faults()" if strategy.startswith("simulated") else "Faults(drops=1)"
+    path = saved(project, by(strategy), ("Faults(drops=1)", faults))
     size = read(path).search_size
     assert size is not None
     assert size.unit is unit
