@@ -165,7 +165,8 @@ def test_every_engine_makes_runs_in_a_job_and_notes_its_states(name):
 
 @pytest.mark.slow
 def test_a_search_without_an_end_leaves_time_for_jobs_and_ends_with_the_duration():
-    prop = always(counters)(lambda world: world["a"].count >= 0)
+    # The division rules out a proof for all values, which would end the search.
+    prop = always(counters)(lambda world: world["a"].count // 2 >= 0)
     began = time.perf_counter()
     assert "the time ran out" not in check(prop, duration=4).reason  # The jobs have replaced that.
     assert time.perf_counter() - began > 3.5

@@ -77,7 +77,9 @@ def shown(scenario: Any, faults: Iterable[str], **wrong: Any) -> set[str]:
     theorem, found = INVARIANTS[scenario], set()
     for fault in faults:
         verdict = check(theorem.over(scenario, theorem.name, fault=fault, **wrong))
-        assert not verdict.unknown, verdict
+        if verdict.unknown:  # A fault that this model cannot have exposes nothing.
+            assert verdict.doubts, verdict
+            assert all(doubt.waiver.startswith("unused:") for doubt in verdict.doubts), verdict
         if verdict.broken:
             found.add(fault)
     return found
