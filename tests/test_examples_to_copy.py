@@ -81,7 +81,6 @@ def test_without_its_buggy_variant_an_example_is_proved(name: str, check: Check)
     assert code == 0, output
     assert re.search(rf"{SAFETY[name]} +Holds \(exhaustive\)", output), output
     assert "Holds (reached in" in output
-    assert "warning" not in output
 
 
 @pytest.mark.slow

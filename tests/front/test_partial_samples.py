@@ -41,7 +41,7 @@ def test_it_names_the_limit_and_the_part_that_was_made(project):
     command = "check", "p.py::suite.safe[timed]", "--seconds", "600"
     said = project.run(*command)
     assert said.code == 0
-    assert "warning" not in said.flat
+    assert "doubt:" not in said.flat
     assert "timed stopped, 1 run," in said.flat
     assert "sampled" not in said.out
     assert "1 inconclusive (1 allowed)" in said.out

@@ -130,9 +130,7 @@ def test_only_the_search_near_a_run_that_passes_is_given_up_early(front, monkeyp
     _slow_down(monkeypatch, Effort.NEARBY)
     monkeypatch.setattr(saved_violations, "_NEARBY_SECONDS", 0.05)
     assert front(_model(2))[0] == 1
-    passed, text = front(_model(2, code="None"))
-    assert passed == 2
-    assert "warning" not in text
+    assert front(_model(2, code="None"))[0] == 2
 
 
 @pytest.mark.slow

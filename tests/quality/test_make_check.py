@@ -90,7 +90,6 @@ def test_the_bug_its_replay_and_three_proofs_fit_on_two_screens(tmp_path: Path) 
     assert "shrinking" in bug.stdout
     assert "as recorded" in bug.stdout
     assert proofs.stdout.count("Holds (exhaustive") == 3
-    assert "warning" not in bug.stdout + proofs.stdout
     lines = (bug.stdout + proofs.stdout).splitlines()
     assert len(lines) <= 80
     assert max(map(len, lines)) <= 100

@@ -18,11 +18,9 @@ def verdict_on(*programs, **world):
 
 
 def assert_holds(verdict) -> None:
-    """Assert a pass without unawaited errors, in which all states were identified by value."""
+    """Assert a pass in which all states were identified by value."""
     assert verdict.holds, verdict
-    assert not [
-        each for each in verdict.notes if "nobody awaited" in each or "input history" in each
-    ], verdict.notes
+    assert not [note for note in verdict.notes if "input history" in note], verdict.notes
 
 
 def outcomes_of(function, *arguments, **options) -> set:

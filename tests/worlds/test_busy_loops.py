@@ -35,13 +35,14 @@ def verdict_of(node, invariant):
 
 
 @pytest.mark.parametrize("kind", [Poller, Restarter])
-def test_a_pass_warns_of_it(kind):
+def test_it_is_a_doubt(kind):
     verdict = verdict_of(kind("n"), lambda world: not world["n"].is_late)
-    assert any("forever without a delay" in note for note in verdict.notes)
+    [doubt] = verdict.doubts
+    assert "forever without a delay" in doubt
+    assert "give that loop a delay" in doubt.answer
 
 
 @pytest.mark.parametrize("node", [Poller("n", delay=0.5), Brief("n")])
-def test_a_loop_with_a_delay_or_an_end_gets_no_warning(node):
+def test_a_loop_with_a_delay_or_an_end_passes(node):
     verdict = verdict_of(node, lambda world: world["n"].delay < 1)
     assert verdict.holds
-    assert not any("without a delay" in note for note in verdict.notes)

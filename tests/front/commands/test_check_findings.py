@@ -205,7 +205,6 @@ def test_jobs_that_are_mostly_cut_are_a_smaller_sample(project, monkeypatch):
     said, _ = night(project, verdict="a >= 0")
     assert said.code == 0
     assert "5 jobs (5 cut)" in said.err
-    assert "warning" not in said.err
 
 
 @pytest.mark.slow

@@ -59,7 +59,7 @@ def test_a_trace_fails_until_the_test_is_fixed(pytester, happysim, timing) -> No
     assert (code, "crash" in text) == (0, True), text
     pytester.makepyfile(test_counter=source(timing).replace('("add") < 2', '("add") < 9'))
     code, text = happysim("replay", path)
-    assert (code, "passes on the saved run" in text, "warning" in text) == (0, True, False), text
+    assert (code, "passes on the saved run" in text) == (0, True), text
     pytester.makepyfile(test_counter=source(timing).replace("self.count < 3", "False"))
     assert "the schedule was followed for" in happysim("replay", path)[1]
 

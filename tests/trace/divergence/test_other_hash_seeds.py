@@ -101,7 +101,7 @@ def test_a_replay_objects_only_if_the_hash_seed_hides_the_bug(tmp_path):
     (tmp_path / "app.py").write_text(SOURCE.format("sorted({'a', 'b'})"))
     said = python(*replay)
     assert "no longer violated" in said
-    assert "warning" not in said
+    assert "doubt:" not in said
     assert "more hash seeds" not in " ".join(said.split())
 
 

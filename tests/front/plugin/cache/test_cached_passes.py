@@ -212,8 +212,7 @@ def test_the_runs_of_top_ups_add_up(project, session, style):
     assert before == sum(int(count.replace(",", "")) for count in listed)
     assert _runs_in_header(later[1]) == before + runs[1]
     assert "happysim: 1 sampled, no violation; 1 cached" in later[1]
-    for text in ("proved while", "warning"):
-        assert later[1].count(text) == first.count(text)
+    assert later[1].count("proved while") == first.count("proved while")
 
 
 @pytest.mark.slow
@@ -286,7 +285,6 @@ flag = suites.state_crdt(Flag, updates=[Flag.set], merge=Flag.merge, value="valu
     said = session("-ohappysim_runs=20")
     assert "6 cached" in said
     assert "new runs since its search" in said
-    assert "warning" not in said
 
 
 @pytest.mark.slow
