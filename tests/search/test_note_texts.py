@@ -19,11 +19,6 @@ from tests.support.nodes import chain
 pytestmark = one_kernel
 
 
-@always(chain)
-def small(world):
-    return world["n"].count < 4
-
-
 @pytest.mark.parametrize(
     ("name", "valid", "invalid", "remedy"),
     [

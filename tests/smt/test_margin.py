@@ -258,21 +258,9 @@ class Periodic(Node):
         host.set_timer("ring", 1)
 
 
-class Swinging(Node):
-    left: bool = True
-
-    @action
-    def swing(self, host: Host) -> None:
-        self.left = not self.left
-
-
 @step_always(two_clients)
 def no_step(before: World, after: World) -> bool:
     return True
-
-
-def periodic() -> World:
-    return World.of(Periodic("p"), Swinging("s"))
 
 
 def ringing() -> World:

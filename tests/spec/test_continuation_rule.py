@@ -409,11 +409,6 @@ def test_nor_does_the_prover_let_them():
 # -- the timing ------------------------------------------------------------------------------------
 
 
-@message
-class Beat:
-    pass
-
-
 class Postponing(Resyncing):
     """Each heartbeat resets its resync, which so never happens while messages are on time."""
 

@@ -199,11 +199,6 @@ def test_a_handler_that_changes_a_part_of_its_message_changes_a_copy() -> None:
 
 
 @message
-class Holder:
-    value: Any
-
-
-@message
 class Stranger: ...
 
 

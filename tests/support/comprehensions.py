@@ -46,4 +46,5 @@ def all_are_counted(world):
     return world["shop"].app.sold >= world["shop"].app.finished
 
 
+# A saved trace replays only with arguments that a property declares.
 with_tasks = all_are_counted.over(shop, kind="tasks")

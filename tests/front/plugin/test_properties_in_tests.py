@@ -22,10 +22,6 @@ def small(world):
 """
 
 
-def names(run, *options):
-    return [each.partition("::")[2] for each in run.collected(*options) if "test_other" not in each]
-
-
 @pytest.mark.parametrize(
     "options", [(), slow_case(("tests/test_p.py",)), slow_case(("--import-mode=importlib",))]
 )

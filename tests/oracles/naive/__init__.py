@@ -21,14 +21,12 @@ from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from itertools import combinations
 from typing import Any
-from unittest import mock
 
 from happysim.model.faults import Faults
 from happysim.model.network import Delivery, ordered, unordered
 from happysim.model.node import Node
 from happysim.model.script import Script
 from happysim.spec.property import Property, Sort
-from happysim.worlds.world import World
 from tests.oracles.naive.state import DOWN, NEW, Client, Local, Setup, State
 from tests.oracles.naive.steps import Instead, acted, durable, ignored, lost_in_outages, successors
 
@@ -131,12 +129,6 @@ def splits(nodes: list[Node], faults: Faults) -> tuple[frozenset[str], ...]:
     rest = [node.name for node in nodes[1:]]
     sizes = range(1, len(rest) + 1)
     return tuple(frozenset(side) for size in sizes for side in combinations(rest, size))
-
-
-def start_of(scenario: Callable[..., Any], **arguments: Any) -> State | Mapping[str, State]:
-    """Return the initial state, or states, of a `scenario` function that calls `World.of`."""
-    with mock.patch.object(World, "of", start):
-        return scenario(**arguments)  # type: ignore[no-any-return]
 
 
 @dataclass

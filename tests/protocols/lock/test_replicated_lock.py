@@ -268,7 +268,6 @@ def test_a_table_rejects_other_commands() -> None:
 
 # -- clusters ------------------------------------------------------------------------------------
 
-Told = dict[str, list[Any]]
 Client = Callable[[DistributedLock], Generator[Any, Any, None]]
 
 

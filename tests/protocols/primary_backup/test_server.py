@@ -40,7 +40,6 @@ from tests.support.hosts import noting
 from tests.support.worlds import answers
 
 SETTLED = CurrentView(View(2, "n2"), is_settled=True)
-UNSETTLED = CurrentView(View(2, "n2"), is_settled=False)
 
 
 def coming(world: World, kind: type) -> list[Any]:

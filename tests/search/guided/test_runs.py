@@ -171,8 +171,6 @@ CASES = {
         for name in ("redeliveries", "flooding")
     },
 }
-QUICK = ["odd values", "responses"]
-QUICK += ["unordered messages, redeliveries", "monitor, flooding"]
 
 
 @needs_native

@@ -60,7 +60,8 @@ def timed(*lines):
     return [Choice.parse(text, round(float(seconds) * NS)) for seconds, text in pairs]
 
 
-ASK, LEND, HOLD = "act a ask", "deliver a -> lender Ask()", "deliver lender -> a Grant(until=0.0)"
+ASK = "act a ask"
+LEND = "deliver a -> lender Ask()"
 
 
 @pytest.mark.parametrize(

@@ -42,8 +42,6 @@ from happysim.trace.render.server_values import _new_part, accessor_changes
 from tests.programs.states.test_unhashed_cache import calls_of
 from tests.support.golden import assert_golden
 
-NAMES = ("a", "b")
-
 
 class Voter:
     term, leads = 1, False
