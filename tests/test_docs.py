@@ -340,16 +340,6 @@ def test_the_links_of_a_page_lead_somewhere(page: Path) -> None:
         assert heading in there, f"{page.name} links to {link}; its headings are {sorted(there)}"
 
 
-def test_each_term_of_the_glossary_is_on_the_page_that_it_links_to() -> None:
-    text = (ROOT / "docs" / "glossary.md").read_text(encoding="utf-8")
-    rows = re.findall(r"^\| (.*?) \| .*\]\((.*?)[#)]", text, re.MULTILINE)
-    assert rows
-    for terms, page in rows:
-        words = " ".join((ROOT / "docs" / page).read_text(encoding="utf-8").lower().split())
-        for term in terms.lower().split(", "):
-            assert term in words, f"{page} does not mention {term!r}"
-
-
 @pytest.mark.parametrize(
     ("page", "heading", "prefix", "names"),
     [

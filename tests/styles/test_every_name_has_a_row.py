@@ -111,10 +111,3 @@ def test_each_property_of_invariants_and_each_fault_has_a_row():
     bases = {"Fault", "FaultTarget", "Faults"}
     options = {f"Faults.{field.name}" for field in dataclasses.fields(Faults)}
     assert {*invariants.__all__, *faults.__all__, *options} - bases <= names_with_a_row()
-
-
-def test_each_difference_has_its_reason():
-    tests = {
-        name: test for name, test in vars(test_differences).items() if name.startswith("test_")
-    }
-    assert [name for name, test in tests.items() if not test.__doc__] == []

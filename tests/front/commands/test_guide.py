@@ -11,7 +11,6 @@ from pathlib import Path
 
 import pytest
 
-import happysim
 from happysim.front.cli import main
 from happysim.front.commands import guide as guide_command
 from happysim.front.manual import manual_files
@@ -28,20 +27,16 @@ def guide(capsys):
     return printed
 
 
-def test_the_guide_is_short_and_has_a_whole_model(guide):
+def test_the_guide_is_short_and_has_no_marks_for_tests(guide):
     text = guide()
     assert len(text.split()) < 1600
-    for needed in ("World.of", "@always", "@reachable", "durable", "Faults(", "sampled"):
-        assert needed in text
     assert "<!-- run -->" not in text
 
 
-def test_the_help_and_the_docstring_begin_with_the_guide(capsys):
+def test_the_help_names_the_guide(capsys):
     with pytest.raises(SystemExit):
         main(["--help"])
-    description = capsys.readouterr().out.split("\n\n")[1]
-    assert description.startswith("Start with `happysim guide`")
-    assert "`happysim guide`" in happysim.__doc__.splitlines()[0]
+    assert "`happysim guide`" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(

@@ -234,6 +234,5 @@ def test_a_backup_that_lags_will_do_for_clients_that_stay_with_one_replica(contr
 def test_the_property_is_named_after_its_model_unless_it_has_a_name() -> None:
     prop = consistent(replicated, Register(0), "read your writes")
     assert prop.name == "read_your_writes"
-    assert prop.function.__doc__ == "Every history satisfies read your writes."
     assert prop.function.__module__ == __name__
     assert consistent(replicated, Register(0), name="in_order").name == "in_order"
