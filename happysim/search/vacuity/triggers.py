@@ -1,30 +1,28 @@
-"""Antecedent failure: finds the conditions under which an invariant checks anything.
+"""Antecedent failure: observes whether an invariant checks anything in a state.
 
-`if node.leads: assert ...` checks nothing unless some node leads, `all(... for e in node.log)`
-unless a log has an entry, and `len(leaders) <= 1` unless there is a leader. Such a condition is a
-*trigger*. If each check of a function is behind one, a copy of the function is compiled that stops
-as soon as one fires.
-
-Only simple conditions on one field count. `if len(leaders) > 1: assert ...` is never entered in a
-correct protocol, and is not vacuous for that.
+If each check of a property is behind a trigger (`guards.py`), copies of the property and of its
+helpers are compiled that stop as soon as one fires.
 """
 
 from __future__ import annotations
 
 import ast
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
-from functools import lru_cache, partial
-from types import CellType, CodeType, FunctionType
-from typing import Any, Literal, NamedTuple
+from functools import partial
+from types import CellType, FunctionType, MethodType
+from typing import Any
 
 from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.type_calls import with_redirected_calls
+from happysim.search.vacuity.guards import Guards, How, Trigger
+from happysim.search.vacuity.helpers import Methods, Scope, body_of
+from happysim.search.vacuity.shapes import is_simple, nodes_in
 from happysim.search.vacuity.sources import definition_of, is_users
+from happysim.spec.scenario import Scenario
 from happysim.spec.witness import Witness
 from happysim.worlds.world import World
 
-_How = Literal["true", "false", "nonempty", "nonzero"]
 _NEVER = {
     "true": "never true",
     "false": "never false",
@@ -33,18 +31,6 @@ _NEVER = {
 }
 _PROBE = "happysim_probe"
 _TEXT_MAX = 60
-_COLLECTS = frozenset({"add", "append", "extend", "setdefault", "update"})
-
-
-class _Trigger(NamedTuple):
-    """A guard of an assertion: that the expression `node` is true, false, nonempty or nonzero."""
-
-    node: ast.expr
-    how: _How
-
-
-# The triggers in front of the checks of some code. None if a check is behind no trigger.
-_Guards = list[_Trigger] | None
 
 
 class _Fired(BaseException):
@@ -54,46 +40,61 @@ class _Fired(BaseException):
     """
 
 
-def trigger_witness(function: object) -> Witness | None:
+def trigger_witness(function: object, scenario: Scenario) -> Witness | None:
     """Return a `Witness` that holds if some guard of the checks in `function` is satisfied.
 
     Return None unless every check is behind such a guard (a *trigger*).
     """
-    if not is_users(function) or hasattr(function, "__wrapped__"):
+    if not is_users(function):
         return None
-    own = function.__code__
-    probed = _probed(own, own.co_filename)
-    if probed is None:
-        return None
-    code, lack = probed
-    if "type" not in function.__globals__:
-        code = with_redirected_calls(code)
-    cells = dict(zip(own.co_freevars, function.__closure__ or (), strict=True))
-    cells[_PROBE] = CellType(_probe)
-    closure = tuple(cells[name] for name in code.co_freevars)
-    copy = FunctionType(code, function.__globals__, None, function.__defaults__, closure)
-    copy.__kwdefaults__ = function.__kwdefaults__
-    return Witness(partial(_fires, copy), lack, is_inferred=True)
+    scope = Scope.of(function, _methods_for(function, scenario))
+    triggers = Guards(scope, is_of_step=False).of_checks()
+    return _witness(function, triggers) if triggers else None
 
 
-def step_trigger_witness(function: object) -> Witness | None:
+def step_trigger_witness(function: object, scenario: Scenario) -> Witness | None:
     """Like `trigger_witness`, for the `function` of a step, which gets one state as both its own.
 
     Return None if anything before a trigger may compare the two states.
     """
-    witness = trigger_witness(function)
-    if witness is None or not is_users(function):
+    if not is_users(function):
         return None
-    definition = definition_of(function.__code__, function.__code__.co_filename)
-    assert definition is not None
-    triggers = _of_block(_body(definition)) or []
-    end = max((each.node.end_lineno, each.node.end_col_offset) for each in triggers)
-    for node in (node for statement in _body(definition) for node in ast.walk(statement)):
-        is_earlier = isinstance(node, ast.expr) and (node.lineno, node.col_offset) < end
-        if is_earlier and _may_compare(node):
+    methods = _methods_for(function, scenario)
+    triggers = Guards(Scope.of(function, methods), is_of_step=True).of_checks()
+    if not triggers:
+        return None
+    for owner, own in _by_function(triggers).items():
+        if _compares_before(own, Scope.of(owner, methods)):
             return None
+    witness = _witness(function, triggers)
     fires: Callable[..., bool] = witness.holds
     return witness._replace(holds=lambda world: fires(world, world))
+
+
+def _methods_for(function: FunctionType, scenario: Scenario) -> Methods:
+    return Methods([function, scenario.function, *(value for _, value in scenario.own_arguments)])
+
+
+def _by_function(triggers: Sequence[Trigger]) -> dict[FunctionType, list[Trigger]]:
+    found: dict[FunctionType, list[Trigger]] = {}
+    for trigger in triggers:
+        found.setdefault(trigger.function, []).append(trigger)
+    return found
+
+
+def _compares_before(triggers: Sequence[Trigger], scope: Scope) -> bool:
+    """Return whether `scope` may compare two states before the end of its last trigger."""
+    end = max((each.node.end_lineno, each.node.end_col_offset) for each in triggers)
+    guards = Guards(scope, is_of_step=True)
+    harmless = {each.node for each in triggers if each.how == "called"}
+    for trigger in triggers:
+        if guards.is_simple(trigger.node):
+            harmless.update(node for node in ast.walk(trigger.node) if isinstance(node, ast.Call))
+    for node in nodes_in(scope.body):
+        is_earlier = isinstance(node, ast.expr) and (node.lineno, node.col_offset) < end
+        if is_earlier and node not in harmless and _may_compare(node):
+            return True
+    return False
 
 
 def _may_compare(node: ast.AST) -> bool:
@@ -103,8 +104,19 @@ def _may_compare(node: ast.AST) -> bool:
         case ast.Call(ast.Name("zip") | ast.Attribute(attr="items" | "keys" | "values")):
             return False
         case ast.Compare():
-            return not _is_simple(node)
+            return not is_simple(node)
     return isinstance(node, ast.Call | ast.BinOp | ast.Slice)
+
+
+def _witness(function: FunctionType, triggers: Sequence[Trigger]) -> Witness:
+    copies: dict[FunctionType, FunctionType] = {}
+    probe = partial(_probe, copies)
+    for owner, own in _by_function(triggers).items():
+        copies[owner] = _probed(owner, own, probe)
+    text = ast.unparse(triggers[0].node)
+    text = text if len(text) <= _TEXT_MAX else f"{text[: _TEXT_MAX - 3]}..."
+    lack = f"`{text}` was {_NEVER[triggers[0].how]}"
+    return Witness(partial(_fires, copies[function]), lack, is_inferred=True)
 
 
 def _fires(copy: FunctionType, *worlds: World) -> bool:
@@ -119,203 +131,62 @@ def _fires(copy: FunctionType, *worlds: World) -> bool:
     return not (said is True or said is None)
 
 
-def _probe(value: Any, how: _How) -> Any:
+def _probe(copies: Mapping[FunctionType, FunctionType], value: Any, how: How) -> Any:
+    """Raise `_Fired` if `value` is `how`. In place of a helper that is called, return its copy."""
+    if how == "called":
+        is_method = type(value) is MethodType
+        copy = copies.get(value.__func__ if is_method else value)
+        if copy is None:  # The call runs other code than was read, which may check anything.
+            raise _Fired
+        return MethodType(copy, value.__self__) if is_method else copy
     has_fired = any(True for _ in value) if how == "nonempty" else bool(value) is (how != "false")
     if has_fired:
         raise _Fired
     return value
 
 
-@lru_cache(maxsize=1024)
-def _probed(code: CodeType, file: str) -> tuple[CodeType, str] | None:
-    """Compile a copy of `code` that raises `_Fired` as soon as one of its guards is satisfied.
-
-    Return it with the warning's text for the case that none ever is, or None if it has no guards.
-    """
-    found = definition_of(code, file)
-    if found is None or not _of_block(_body(found)):
-        return None
-    definition = deepcopy(found)
-    triggers = _of_block(_body(definition)) or []
-    first, how = triggers[0]
-    text = ast.unparse(first)
-    text = text if len(text) <= _TEXT_MAX else f"{text[: _TEXT_MAX - 3]}..."
-    outer: Any = ast.parse(f"def outer({', '.join((_PROBE, *code.co_freevars))}):\n def copy(): 0")
+def _probed(
+    function: FunctionType, triggers: Sequence[Trigger], probe: Callable[[Any, How], Any]
+) -> FunctionType:
+    """Compile a copy of `function` that passes each of its `triggers` through `probe`."""
+    own = function.__code__
+    definition = definition_of(own, own.co_filename)
+    assert definition is not None
+    copied: dict[int, Any] = {}
+    body = deepcopy(body_of(function) or [], copied)
+    probing = _Probing([each._replace(node=copied[id(each.node)]) for each in triggers])
+    outer: Any = ast.parse(f"def outer({', '.join((_PROBE, *own.co_freevars))}):\n def copy(): 0")
     inner = outer.body[0].body[0]
-    inner.args, inner.body = definition.args, [*map(_Probing(triggers).visit, _body(definition))]
-    inner.args.defaults, inner.args.kw_defaults = [], [None] * len(inner.args.kwonlyargs)
-    made = compile(ast.fix_missing_locations(outer), "<triggers>", "exec", dont_inherit=True)
+    inner.args = deepcopy(definition.args)
+    inner.args.defaults = []
+    inner.args.kw_defaults = [None] * len(inner.args.kwonlyargs)
+    inner.body = [*map(probing.visit, body)]
+    code = compile(ast.fix_missing_locations(outer), "<triggers>", "exec", dont_inherit=True)
     for name in ("outer", "copy"):
-        made = next(each for each in made.co_consts if getattr(each, "co_name", "") == name)
-    return made, f"`{text}` was {_NEVER[how]}"
-
-
-def _body(definition: ast.FunctionDef | ast.Lambda) -> list[ast.stmt]:
-    body = definition.body
-    return body if isinstance(body, list) else [ast.Return(body)]
+        code = next(each for each in code.co_consts if getattr(each, "co_name", "") == name)
+    if "type" not in function.__globals__:
+        code = with_redirected_calls(code)
+    cells = dict(zip(own.co_freevars, function.__closure__ or (), strict=True))
+    cells[_PROBE] = CellType(probe)
+    closure = tuple(cells[name] for name in code.co_freevars)
+    copy = FunctionType(code, function.__globals__, None, function.__defaults__, closure)
+    copy.__kwdefaults__ = function.__kwdefaults__
+    return copy
 
 
 class _Probing(ast.NodeTransformer):
-    def __init__(self, triggers: Iterable[_Trigger]) -> None:
-        self._hows = dict(triggers)
+    def __init__(self, triggers: Sequence[Trigger]) -> None:
+        self._calls = {each.node for each in triggers if each.how == "called"}
+        self._hows = {each.node: each.how for each in triggers if each.how != "called"}
 
     def visit(self, node: ast.AST) -> Any:
-        if not isinstance(node, ast.expr) or node not in self._hows:
-            return self.generic_visit(node)
-        return ast.Call(ast.Name(_PROBE, ast.Load()), [node, ast.Constant(self._hows[node])], [])
+        self.generic_visit(node)
+        if isinstance(node, ast.Call) and node in self._calls:
+            node.func = _through_probe(node.func, "called")
+        if isinstance(node, ast.expr) and node in self._hows:
+            return _through_probe(node, self._hows[node])
+        return node
 
 
-def _of_block(block: Sequence[ast.stmt]) -> _Guards:
-    found: list[_Trigger] = []
-    for at, statement in enumerate(block):
-        match statement:
-            case ast.If(test, [ast.Continue() | ast.Return(None | ast.Constant(True))], []):
-                if _is_negative(test) and _has_check(block[at + 1 :]):
-                    return [*found, _Trigger(test, "false")]
-        guards = _of_statement(statement)
-        if guards is None:
-            return None
-        found += guards
-    return found
-
-
-def _of_statement(statement: ast.stmt) -> _Guards:
-    match statement:
-        case ast.Return(None | ast.Constant(True | None)) | ast.Expr(ast.Constant()):
-            return []
-        case ast.Assign() | ast.AnnAssign() | ast.AugAssign() | ast.Pass():
-            return []
-        case ast.Expr(ast.Call(ast.Attribute(attr=method))) if method in _COLLECTS:
-            return []
-        case ast.Return(ast.expr() as test) | ast.Assert(test):
-            return _of_test(test)
-        case ast.If(test, body, []) if _is_simple(_element_of_any(test)) and _has_check(body):
-            return [_Trigger(test, "true")]
-        case ast.If(test, body, []) if not _has_check(body):
-            return [] if _of_block(body) == [] else _of_failure(test)
-        case ast.For(iter=items, body=body, orelse=[]):
-            is_trigger = _is_collection(items) and _has_check(body)
-            return [_Trigger(items, "nonempty")] if is_trigger else _of_block(body)
-    return None
-
-
-def _element_of_any(test: ast.expr) -> ast.expr:
-    """Return the condition inside `any(... for ...)`, or else `test` itself."""
-    match test:
-        case ast.Call(ast.Name("any"), [ast.GeneratorExp(element)]):
-            return element
-    return test
-
-
-def _of_test(test: ast.expr) -> _Guards:
-    """Return the conditions of which one must hold for `assert test` to check anything.
-
-    For `all(... for e in node.log)`, the log must be nonempty. Return None if none are known.
-    """
-    match test:
-        case ast.UnaryOp(ast.Not(), operand):
-            return _of_failure(operand)
-        case ast.BoolOp(ast.And(), parts):
-            guards = [_of_test(each) for each in parts]
-            return [each for some in guards for each in some or ()] if all(guards) else None
-        case ast.BoolOp(ast.Or(), [first, ast.Constant() | ast.JoinedStr()]):
-            return _of_test(first)
-        case ast.BoolOp(ast.Or(), [first, then, *_]) if _is_negative(first) and _is_test(then):
-            return [_Trigger(first, "false")]
-        case ast.Call(ast.Name("all"), [ast.GeneratorExp() | ast.ListComp() as each]):
-            return _of_loops(each.elt, each.generators) or _of_test(each.elt)
-        case ast.Compare(count, [ast.LtE() | ast.Lt() as sign], [ast.Constant(int(limit))]):
-            return _of_count(count, limit - isinstance(sign, ast.Lt))
-    return None
-
-
-def _of_failure(test: ast.expr) -> _Guards:
-    """Return the conditions of which one must hold for `assert not test` to check anything.
-
-    Return None if none are known.
-    """
-    match test:
-        case ast.BoolOp(ast.And(), parts) if all(map(_is_simple, parts)):
-            return None if _is_negative(parts[0]) else [_Trigger(parts[0], "true")]
-        case ast.Call(ast.Name("any"), [ast.GeneratorExp() | ast.ListComp() as each]):
-            return _of_loops(each.elt, each.generators) or _of_failure(each.elt)
-        case ast.Compare(count, [ast.Gt() | ast.GtE() as sign], [ast.Constant(int(limit))]):
-            return _of_count(count, limit - isinstance(sign, ast.GtE))
-    return None
-
-
-def _of_count(count: ast.expr, most: int) -> _Guards:
-    """Return the condition for `count <= most` to check anything: that `count` is not 0.
-
-    Return None unless `count` calls `len`, `sum` or `.count`, and `most` is positive.
-    """
-    match count:
-        case ast.Call(ast.Name("len" | "sum") | ast.Attribute(attr="count")) if most > 0:
-            return [_Trigger(count, "nonzero")]
-    return None
-
-
-def _of_loops(element: ast.expr, loops: list[ast.comprehension]) -> _Guards:
-    if not _is_test(element):
-        return None
-    for loop in loops:
-        if loop.ifs and _is_simple(loop.ifs[0]):
-            return [_Trigger(loop.ifs[0], "true")]
-        if _is_collection(loop.iter):
-            return [_Trigger(loop.iter, "nonempty")]
-    return None
-
-
-def _is_simple(test: ast.expr) -> bool:
-    """Return whether `test` is a field, or compares one or its element with a constant."""
-    match test:
-        case ast.UnaryOp(ast.Not(), operand):
-            return _is_simple(operand)
-        case ast.Compare(
-            ast.Attribute() | ast.Subscript(ast.Attribute()),
-            [ast.Eq() | ast.NotEq() | ast.Is() | ast.IsNot()],
-            [to],
-        ):
-            name = getattr(to, "attr", None) or getattr(to, "id", "")
-            return isinstance(to, ast.Constant) or str(name).isupper()
-    return isinstance(test, ast.Attribute)
-
-
-def _is_negative(test: ast.expr) -> bool:
-    """Return whether a simple `test` says that something is not the case."""
-    match test:
-        case ast.Compare(ops=[sign], comparators=[to]):
-            is_none = isinstance(to, ast.Constant) and to.value is None
-            return _is_simple(test) and isinstance(sign, ast.NotEq | ast.IsNot) != is_none
-    return isinstance(test, ast.UnaryOp) and _is_simple(test)
-
-
-def _is_collection(items: ast.expr) -> bool:
-    """Return whether the expression `items` iterates over a field, such as `node.log`."""
-    match items:
-        case ast.Call(ast.Attribute(inner, "items" | "keys" | "values"), []):
-            return _is_collection(inner)
-        case ast.Call(ast.Name("enumerate" | "sorted" | "reversed"), [inner]):
-            return _is_collection(inner)
-    return isinstance(items, ast.Attribute)
-
-
-def _is_test(node: ast.expr) -> bool:
-    """Return whether `node` is a condition, rather than a constant or a failure message."""
-    match node:
-        case ast.Call(ast.Name("all" | "any")):
-            return True
-    return isinstance(node, ast.Compare | ast.UnaryOp | ast.BoolOp | ast.Attribute)
-
-
-def _has_check(block: Sequence[ast.stmt]) -> bool:
-    """Return whether `block` has a check that can pass or fail, rather than always failing."""
-    for node in (each for statement in block for each in ast.walk(statement)):
-        match node:
-            case ast.Assert(test) if not isinstance(test, ast.Constant):
-                return True
-            case ast.Return(ast.expr() as test) if _is_test(test):
-                return not isinstance(test, ast.Attribute)
-            case ast.If(body=body) if _of_block(body) is None:
-                return True
-    return False
+def _through_probe(node: ast.expr, how: str) -> ast.expr:
+    return ast.Call(ast.Name(_PROBE, ast.Load()), [node, ast.Constant(how)], [])

@@ -189,9 +189,9 @@ def _inferred(prop: Property, scenario: Scenario, bounds: Bounds) -> Iterator[Wi
             yield Witness(unmet, "its goal was never false", is_inferred=True)
     elif prop.sort in (Sort.ALWAYS, Sort.QUIESCENT):
         parts = PARTS.of(prop.function) or (prop,)
-        yield from filter(None, (trigger_witness(each.function) for each in parts))
+        yield from filter(None, (trigger_witness(each.function, scenario) for each in parts))
     elif prop.sort is Sort.STEP_ALWAYS:
-        yield from filter(None, [step_trigger_witness(prop.function)])
+        yield from filter(None, [step_trigger_witness(prop.function, scenario)])
     elif prop.sort.is_of_clients:
         yield from _of_history(prop, scenario, bounds)
 

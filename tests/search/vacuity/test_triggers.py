@@ -136,11 +136,6 @@ def fails_if(world):
     return True
 
 
-def two_at_once(world):
-    if world["a"].leads and world["b"].leads:
-        assert world["a"].ticks != world["b"].ticks
-
-
 def with_message(world):
     return not world["a"].is_corrupt or repr(world["a"].errors)
 
@@ -156,7 +151,7 @@ def no_check(world):
 
 
 @pytest.mark.parametrize(
-    "function", [flag, none_of, fails_if, two_at_once, with_message, also_unguarded, no_check]
+    "function", [flag, none_of, fails_if, with_message, also_unguarded, no_check]
 )
 def test_a_bad_state_that_never_occurs_is_not_a_missing_trigger(function):
     assert warnings(always(pair)(function)) == ()

@@ -1,0 +1,380 @@
+"""Moving a condition into a helper, a method or a variable does not hide that it never held."""
+
+from __future__ import annotations
+
+from concurrent.futures import ProcessPoolExecutor
+from itertools import combinations
+
+import pytest
+
+from happysim import Faults, Node, World, action, always, check, explore, simulated, step_always
+
+
+class Server(Node):
+    elects: bool = False
+    role: str = "follower"
+    term: int = 0
+    log: list[int] = []
+    is_corrupt: bool = False
+
+    @action(when=lambda self: self.term < 2)
+    def tick(self, host):
+        self.term += 1
+        self.role = "candidate"
+        if self.elects and self.term == 2:
+            self.role = "leader"
+            self.log = [1]
+
+    def leads(self):
+        return self.role == "leader"
+
+    def check_log(self):
+        if self.leads():
+            assert self.log
+
+
+def pair(elects=False, kind=Server):
+    return World.of(kind("a", elects), kind("b"), faults=Faults(crashes=1))
+
+
+def is_leader(node):
+    return node.role == "leader"
+
+
+def is_live_leader(node):
+    return node.is_up and is_leader(node)
+
+
+def leaders(world):
+    return [node for node in world.nodes(Server) if node.role == "leader"]
+
+
+def yielded_leaders(world):
+    for node in world.nodes(Server):
+        if not node.is_up:
+            continue
+        if node.leads():
+            yield node
+
+
+def collected_leaders(world):
+    found = []
+    for node in world.nodes(Server):
+        if is_leader(node):
+            found.append(node)
+    return found
+
+
+def leader_of(world):
+    return next((node for node in world.nodes(Server) if node.leads()), None)
+
+
+def leader_pairs(world):
+    return combinations(leaders(world), 2)
+
+
+def leader_count(world):
+    return len(leaders(world))
+
+
+def has_log(node):
+    return len(node.log) > 0
+
+
+def assert_log(node):
+    assert node.log
+
+
+def with_function(world):
+    for node in world.nodes(Server):
+        if is_leader(node):
+            assert node.log
+
+
+def with_method(world):
+    for node in world.nodes(Server):
+        if not node.leads():
+            continue
+        assert_log(node)
+
+
+def with_conjunction(world):
+    for node in world.nodes(Server):
+        if is_live_leader(node):
+            assert node.log
+
+
+def below_is_up(world):
+    return all(not n.is_up or not n.leads() or has_log(n) for n in world.nodes(Server))
+
+
+def over_list(world):
+    for node in leaders(world):
+        assert node.log
+
+
+def over_generator(world):
+    return all(has_log(node) for node in yielded_leaders(world))
+
+
+def over_collected(world):
+    return all(node.log for node in collected_leaders(world))
+
+
+def over_variable(world):
+    found = [node for node in world.nodes(Server) if node.role in {"leader", "deputy"}]
+    for node in found:
+        assert node.log
+
+
+def unless_none(world):
+    leader = leader_of(world)
+    return leader is None or leader.term > 0
+
+
+def over_pairs(world):
+    for first, second in leader_pairs(world):
+        assert first.term != second.term
+
+
+def if_several(world):
+    found = leaders(world)
+    if len(found) > 1:
+        assert found[0].term != found[1].term
+
+
+def two_at_once(world):
+    if world["a"].leads() and world["b"].leads():
+        assert world["a"].term != world["b"].term
+
+
+def counted(world):
+    return leader_count(world) <= 1
+
+
+def distinct(world):
+    terms = [node.term for node in leaders(world)]
+    assert len(terms) == len(set(terms))
+
+
+def asserted_in_method(world):
+    for node in world.nodes(Server):
+        node.check_log()
+
+
+def delegated(world):
+    return counted(world)
+
+
+def with_nested_helpers(world):
+    def elected():
+        return [node for node in world.nodes(Server) if node.role == "leader"]
+
+    for node in elected():
+        assert node.log
+
+
+def above_zero(world):
+    if len(world["a"].log) > 0:
+        assert world["a"].term == 2
+
+
+ROLE = "`node.role == 'leader'` was never true"
+LACKS = {
+    with_function: "`is_leader(node)` was never true",
+    with_method: "`not node.leads()` was never false",
+    with_conjunction: "`is_leader(node)` was never true",
+    below_is_up: "`not n.leads()` was never false",
+    over_list: ROLE,
+    over_generator: "`node.leads()` was never true",
+    over_collected: "`is_leader(node)` was never true",
+    over_variable: "`node.role in {'leader', 'deputy'}` was never true",
+    unless_none: "`node.leads()` was never true",
+    over_pairs: ROLE,
+    if_several: ROLE,
+    two_at_once: "`world['a'].leads()` was never true",
+    counted: "`leader_count(world)` was always 0",
+    distinct: "`len(terms)` was always 0",
+    asserted_in_method: "`self.leads()` was never true",
+    delegated: "`leader_count(world)` was always 0",
+    with_nested_helpers: ROLE,
+    above_zero: "`world['a'].log` was always empty",
+}
+
+
+def lacks(prop, **options):
+    return [note.brief for note in explore(prop.scenario, prop, **options).warnings]
+
+
+@pytest.mark.parametrize(("function", "lack"), LACKS.items())
+def test_a_condition_in_a_helper_is_a_doubt_only_if_it_never_holds(function, lack):
+    prop = always(pair)(function)
+    assert lacks(prop) == [lack]
+    assert check(prop).unknown
+    assert check(prop.over(pair, elects=True)).holds
+
+
+def corrupt(world):
+    return [node for node in world.nodes(Server) if node.is_corrupt]
+
+
+def is_ahead(node):
+    return len(node.log) > node.term
+
+
+def depth(count):
+    return count > 0 and depth(count - 1)
+
+
+def report(node):
+    raise AssertionError(node.name)
+
+
+def none_is_corrupt(world):
+    assert not corrupt(world)
+    return len(corrupt(world)) == 0
+
+
+def returns_for_each(world):
+    for node in corrupt(world):
+        return f"{node.name} is corrupt"
+    return True
+
+
+def reports_each(world):
+    for node in corrupt(world):
+        report(node)
+
+
+def explain(node):
+    if node.log:
+        return f"{node.name} has corrupt entries"
+    return f"{node.name} is corrupt"
+
+
+def explains_each(world):
+    for node in corrupt(world):
+        return explain(node)
+    return True
+
+
+def no_live_one(world):
+    for node in corrupt(world):
+        if node.is_up:
+            return False
+    return not any(node.is_up for node in corrupt(world))
+
+
+def corrupt_and_up(world):
+    return not (world["a"].is_corrupt and world["a"].is_up)
+
+
+def relates_two_fields(world):
+    for node in world.nodes(Server):
+        if is_ahead(node):
+            assert node.leads()
+
+
+def recursive(world):
+    if depth(world["a"].term):
+        assert world["a"].log
+
+
+@pytest.mark.parametrize(
+    "function",
+    [
+        none_is_corrupt,
+        returns_for_each,
+        reports_each,
+        explains_each,
+        no_live_one,
+        corrupt_and_up,
+        relates_two_fields,
+    ],
+)
+def test_a_bad_state_that_never_occurs_stays_a_pass_behind_a_helper(function):
+    assert check(always(pair)(function)).holds
+
+
+def test_a_recursive_helper_is_read_to_an_end():
+    assert check(always(pair)(recursive)).holds
+
+
+def test_a_loop_over_pairs_needs_only_one_of_them():
+    @always(pair, elects=True)
+    def logs_of_pairs(world):
+        for first, second in combinations(leaders(world), 2):
+            for entry in first.log:
+                assert entry in second.log
+
+    assert check(logs_of_pairs).holds
+
+
+def test_a_helper_that_selects_nodes_hides_no_later_condition():
+    def sound(world):
+        return [node for node in world.nodes(Server) if not node.is_corrupt]
+
+    @always(pair)
+    def has_entries(world):
+        for node in sound(world):
+            if node.leads():
+                assert node.log
+
+    assert lacks(has_entries) == ["`node.leads()` was never true"]
+
+
+def test_an_override_that_checks_something_counts():
+    class Strict(Server):
+        def check_log(self):
+            assert len(self.log) <= self.term
+
+    assert check(always(pair, kind=Strict)(asserted_in_method)).holds
+
+
+def test_a_violation_behind_a_helper_is_still_found():
+    @always(pair, elects=True)
+    def never_logs(world):
+        for node in leaders(world):
+            assert not node.log
+
+    assert check(never_logs).broken
+
+
+def test_a_step_has_its_condition_in_a_helper():
+    @step_always(pair)
+    def keeps_log(before, after):
+        if is_leader(before["a"]):
+            assert after["a"].log == before["a"].log or not after["a"].is_up
+
+    assert lacks(keeps_log) == ["`is_leader(before['a'])` was never true"]
+    assert check(keeps_log.over(pair, elects=True)).holds
+
+
+def test_a_step_may_need_its_two_states_to_differ():
+    @step_always(pair, elects=True)
+    def begins_with_entry(before, after):
+        elected = [node for node in after.nodes(Server) if node.role == "leader"]
+        for node in elected:
+            if before[node.name].role != "leader":
+                assert node.log
+
+    @step_always(pair)
+    def forgets(before, after):
+        if before["a"].is_up and not after["a"].is_up:
+            assert after["a"].term == 0
+
+    assert check(begins_with_entry).holds
+    assert check(forgets).holds
+
+
+@pytest.mark.slow  # It starts a process.
+def test_a_worker_runs_the_copies_of_helpers():
+    pytest.importorskip("cloudpickle")
+
+    def calm(elects):
+        return World.of(Server("a", elects), Server("b"))
+
+    with ProcessPoolExecutor(1) as executor:
+        by = simulated(runs=2, until=5, executor=executor)
+        assert len(lacks(always(calm, elects=False)(asserted_in_method), by=by)) == 1
+        assert lacks(always(calm, elects=True)(asserted_in_method), by=by) == []
