@@ -114,6 +114,11 @@ def is_program(kind: type | None) -> bool:
     return kind is not None and issubclass(kind, ProgramNode)
 
 
+def keeps_set_order(kind: type) -> bool:
+    """Return whether nodes of the class `kind` run unmodified code, whose sets are not sorted."""
+    return is_program(kind) or getattr(kind, "happysim_adopts", False)
+
+
 def is_searched_program(kind: type | None) -> bool:
     """Return whether nodes of the class `kind` run programs in a search, not in a simulation."""
     return kind is not None and issubclass(kind, ProgramNode) and kind.happysim_is_searched

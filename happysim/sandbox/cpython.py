@@ -390,6 +390,7 @@ class PythonSlots:
 
     def __init__(self, methods: Iterable[tuple[type, str]]) -> None:
         self._depth = 0
+        self._lock = threading.RLock()
         # Each slot, with its real function and the one that looks the method up.
         self._slots: list[tuple[ctypes.c_void_p, int | None, int | None]] = []
         for kind, name in methods:
@@ -403,20 +404,18 @@ class PythonSlots:
                 fast_path = _word_of(kind, _SLOTS["vectorcall"][0])
                 self._slots.append((fast_path, fast_path.value, None))
 
-    @property
-    def is_entered(self) -> bool:
-        return bool(self._depth)
-
     def __enter__(self) -> None:
-        self._depth += 1
-        for slot, _, in_python in self._slots:
-            slot.value = in_python
+        with self._lock:
+            self._depth += 1
+            for slot, _, in_python in self._slots:
+                slot.value = in_python
 
     def __exit__(self, *error: object) -> None:
-        self._depth -= 1
-        if not self._depth:
-            for slot, real, _ in self._slots:
-                slot.value = real
+        with self._lock:
+            self._depth -= 1
+            if not self._depth:
+                for slot, real, _ in self._slots:
+                    slot.value = real
 
 
 class RedirectedBuiltin:

@@ -1,7 +1,7 @@
 """Finds the reads of a set that call none of its methods.
 
 From Python 3.13 on, a list copies the table of a set directly: in `[*a_set]`, `f(1, *a_set)`,
-`a_list += a_set`, `extend`, `list` and `sorted`. So `sys.monitoring` stops before those
+`a_list += a_set`, `extend` and `sorted`. So `sys.monitoring` stops before those
 instructions, and their operands are read. Other instructions, and code that has none of these, run
 at full speed.
 
@@ -12,6 +12,7 @@ set, until a handler builds or reads one. From then on all are observed.
 from __future__ import annotations
 
 import dis
+import heapq
 import sys
 from collections.abc import Callable
 from types import BuiltinFunctionType, CodeType, FrameType
@@ -29,7 +30,7 @@ from happysim.sandbox.stacks import (
 )
 
 _MONITORING: Any = getattr(sys, "monitoring", None)
-_FUNCTIONS = ("extend", "list", "sorted")
+_FUNCTIONS = ("extend", "sorted")
 # What a call has on the stack beside its arguments.
 _BESIDE_ARGUMENTS = {"CALL": 2, "CALL_KW": 3}
 _LITERALS = ("LOAD_CONST", "LOAD_SMALL_INT", "BUILD_LIST", "BUILD_TUPLE", "BUILD_STRING")
@@ -118,9 +119,7 @@ class DirectReads:
         return _MONITORING.DISABLE
 
     def _add(self, code: CodeType) -> None:
-        if self._tool is None or owner_of_file(code.co_filename) not in _CHECKED:
-            return
-        if self._files is not None and code.co_filename not in self._files:
+        if self._tool is None or not self._is_observed(code.co_filename):
             return
         if _may_build_set(code):
             self._builders.add(_address(code))
@@ -128,6 +127,11 @@ class DirectReads:
         if reads or _address(code) in self._builders:
             self._observed[_address(code)] = code, reads
             monitor_instructions(self._tool, code)
+
+    def _is_observed(self, file: str) -> bool:
+        if file == heapq.__file__:  # `nsmallest` sorts its caller's set.
+            return True
+        return owner_of_file(file) in _CHECKED and (self._files is None or file in self._files)
 
     def _on_instruction(self, code: CodeType, offset: int) -> Any:
         observed = self._observed.get(_address(code))
@@ -163,7 +167,7 @@ def _fills_list(first: Any) -> bool:
         return issubclass(type(first.__self__), list)
     if issubclass(type(first), list):
         return bool(type(first).__iadd__ is list.__iadd__)
-    return first is sorted or first is list or first is list.extend
+    return first is sorted or first is list.extend
 
 
 def _may_build_set(code: CodeType) -> bool:

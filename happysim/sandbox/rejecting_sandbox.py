@@ -155,7 +155,6 @@ def property_sandbox() -> RejectingSandbox:
         "it", _ALLOWED_IN_PROPERTIES, "it may depend only on the states that it is given"
     )
     sandbox.has_real_clocks = True
-    sandbox.sorts_sets = False  # It must see a program's set in the order that the program saw.
     return sandbox
 
 

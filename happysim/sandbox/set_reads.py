@@ -1,7 +1,7 @@
 """Intercepts each read of a built-in set that can reveal its order.
 
-A handler gets the elements in sorted order. A program or an adopted object gets Python's order, and
-its sandbox sees the read. Any other code is only slowed.
+A handler or a property gets the elements in sorted order. A program or an adopted object gets
+Python's order, and its sandbox sees the read. Any other code is only slowed.
 
 A class written in C is iterated through a slot, which points to our method throughout a check, and
 while a spawned node is up. The slot of a subclass always looks the method up after that.
@@ -9,11 +9,12 @@ while a spawned node is up. The slot of a subclass always looks the method up af
 
 from __future__ import annotations
 
+import builtins
 import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import cache, partial
+from functools import partial
 from types import FrameType
 from typing import Any
 
@@ -39,7 +40,10 @@ _SET_POP = set.pop
 _SET_REPR = set.__repr__
 _FROZENSET_REPR = frozenset.__repr__
 _LIST_INIT = list.__init__
-_FROM_KEYS = vars(dict)["fromkeys"]
+# `frozendict` is new in Python 3.15.
+_DICTS = [kind for name, kind in vars(builtins).items() if name in ("dict", "frozendict")]
+# While this is entered, each call of `list` is ours, even one from C, as in `map(list, sets)`.
+_LIST_CALLS = PythonSlots([(list, "__init__")] if LISTS_READ_SETS_DIRECTLY else [])
 
 
 class Sorting:
@@ -59,7 +63,8 @@ def sorting_sets() -> Iterator[None]:
     before = here.sorts_sets
     here.sorts_sets = True
     try:
-        yield
+        with _LIST_CALLS:
+            yield
     finally:
         here.sorts_sets = before
 
@@ -73,11 +78,19 @@ def _has_order_to_see(elements: Any) -> bool:
     return bool(base.__len__(elements) > 1)
 
 
+def _reader() -> FrameType:
+    """Return the frame that has called the running method of this module."""
+    frame = sys._getframe(1)
+    while frame.f_globals is globals() and frame.f_back is not None:
+        frame = frame.f_back
+    return frame
+
+
 def _sorted_iterator(elements: Any) -> Iterator[Any] | None:
     """Return a sorted iterator over `elements`, if a handler has called the calling method."""
     if not (is_in_handler() and _has_order_to_see(elements)):
         return None
-    caller = sys._getframe(2)
+    caller = _reader()
     module = str(caller.f_globals.get("__name__"))
     if module.startswith("happysim.") and not module.startswith(_OF_HANDLERS):
         return None
@@ -90,11 +103,11 @@ def _sorted_iterator(elements: Any) -> Iterator[Any] | None:
 def _show_to_sandbox(elements: Any, caller: FrameType | None = None) -> None:
     """Tell the sandbox that `caller` reads `elements`, if that is a set.
 
-    By default that is the caller of the calling method.
+    By default that is the caller of the running method.
     """
     sandbox = here.sandbox
     if sandbox is not None and not sandbox.sorts_sets and _has_order_to_see(elements):
-        caller = caller or sys._getframe(2)
+        caller = caller or _reader()
         is_subclass = type(elements) not in _SETS
         sandbox.see_set_order(_real_iterator(elements), caller, is_subclass=is_subclass)
 
@@ -108,7 +121,7 @@ def _real_iterator(elements: Any) -> Iterator[Any]:
 def _iterate(elements: Any) -> Iterator[Any]:
     if here.sandbox is None and not here.sorts_sets:
         return _real_iterator(elements)
-    if SET_SLOTS.is_entered or type(elements) not in _SETS:
+    if SHOWN_READS.depth or type(elements) not in _SETS:
         _show_to_sandbox(elements)
     return _sorted_iterator(elements) or _real_iterator(elements)
 
@@ -127,20 +140,20 @@ SET_POP_METHODS = _SET_POP, _pop
 
 
 def _fill_list(made: list[Any], *arguments: Any, **keywords: Any) -> None:
-    if len(arguments) == 1:
-        _show_to_sandbox(arguments[0])
+    if len(arguments) == 1 and type(arguments[0]) in _SETS:
+        arguments = (iter(arguments[0]),)
     _LIST_INIT(made, *arguments, **keywords)
 
 
-def _from_keys(kind: type, keys: Any, value: Any = None, /) -> Any:
+def _from_keys(real: Any, kind: type, keys: Any, value: Any = None, /) -> Any:
     _show_to_sandbox(keys)
     if getattr(type(keys), "__iter__", None) is _iterate:
         keys = _sorted_iterator(keys) or keys
-    return _FROM_KEYS(kind, keys, value)
+    return real(kind, keys, value)
 
 
 def _text(elements: Any) -> str:
-    if SET_SLOTS.is_entered or type(elements) not in _SETS:
+    if SHOWN_READS.depth or type(elements) not in _SETS:
         _show_to_sandbox(elements)
     iterator = _sorted_iterator(elements)
     if iterator is not None:
@@ -163,7 +176,7 @@ class _IteratedSet(set[Any]):
 def _before_direct_read(elements: Any, caller: FrameType) -> _IteratedSet | None:
     if is_in_handler():
         return _IteratedSet(elements)
-    if SET_SLOTS.is_entered:
+    if SHOWN_READS.depth:
         _show_to_sandbox(elements, caller)
     return None
 
@@ -172,9 +185,11 @@ _METHODS: dict[tuple[type, str], Any] = {
     (set, "__iter__"): _iterate,
     (frozenset, "__iter__"): _iterate,
     (set, "pop"): _pop,
-    (dict, "fromkeys"): classmethod(_from_keys),
 }
+for _kind in _DICTS:
+    _METHODS[_kind, "fromkeys"] = classmethod(partial(_from_keys, vars(_kind)["fromkeys"]))
 if LISTS_READ_SETS_DIRECTLY:
+    _METHODS[list, "__init__"] = _fill_list
     _METHODS[set, "__repr__"] = _text
     _METHODS[frozenset, "__repr__"] = _text
     IN_PLACE_OF_C.add(_fill_list.__code__)
@@ -183,12 +198,19 @@ if LISTS_READ_SETS_DIRECTLY:
 _DIRECT_READS = DirectReads(_before_direct_read)
 
 
-class _ObservingSlots(PythonSlots):
+class _ShownReads:
+    """Entered while a program or an adopted object runs, whose sandbox then sees each read."""
+
+    depth = 0
+
     def __enter__(self) -> None:
         if PATCHES.level < CALLS:
             apply_patches()
         _DIRECT_READS.observe_all()
-        super().__enter__()
+        self.depth += 1
+
+    def __exit__(self, *error: object) -> None:
+        self.depth -= 1
 
 
 class _SetMethods:
@@ -198,7 +220,8 @@ class _SetMethods:
         self.holders: dict[object, frozenset[str] | None] = {}
         self._lock = threading.RLock()
         self._patches = [_patch_of(kind, name, ours) for (kind, name), ours in _METHODS.items()]
-        self._slots = PythonSlots((kind, name) for kind, name in _METHODS if name.startswith("__"))
+        of_sets = [(kind, name) for kind, name in _METHODS if kind in _SETS]
+        self._slots = PythonSlots((kind, name) for kind, name in of_sets if name.startswith("__"))
 
     def is_held_by(self, holder: object) -> bool:
         return holder in self.holders
@@ -223,6 +246,10 @@ class _SetMethods:
                 _DIRECT_READS.stop()
                 if self.holders:
                     _DIRECT_READS.start(self._files())
+                if self._files() is None:
+                    _LIST_CALLS.__enter__()
+                elif files_before is None:
+                    _LIST_CALLS.__exit__()
 
     def _files(self) -> frozenset[str] | None:
         """Return the files whose direct reads some holder needs, or None for all."""
@@ -247,7 +274,7 @@ class _SetMethods:
 def _patch_of(kind: type, name: str, ours: Any) -> Patch:
     read = partial(vars(kind).get, name)
     write = attribute_writer(kind, name)
-    if kind in _SETS and name.startswith("__"):
+    if name.startswith("__"):
         write = partial(_write_for_subclasses, write, kind, name)
     return Patch(CALLS, read, write, read(), ours)
 
@@ -265,9 +292,7 @@ def _write_for_subclasses(write: Callable[[Any], None], base: type, name: str, m
             type.__delattr__(kind, name)
 
 
-# Entered while a program or an adopted object runs, whose sandbox then sees each read. That slows
-# each call of `list`.
-SET_SLOTS = _ObservingSlots([(list, "__init__")] if LISTS_READ_SETS_DIRECTLY else [])
+SHOWN_READS = _ShownReads()
 SET_METHODS = _SetMethods()
 PATCHES.add(
     SET_METHODS,
@@ -279,10 +304,3 @@ PATCHES.add(
         ours=True,
     ),
 )
-
-
-@cache
-def install() -> None:
-    """Prepare `SET_SLOTS` for use whenever calls are intercepted."""
-    if LISTS_READ_SETS_DIRECTLY:
-        PATCHES.add((list, "__init__"), _patch_of(list, "__init__", _fill_list))

@@ -101,6 +101,7 @@ class StepChecker:
         monitors = [each for each in props if each.sort is Sort.MONITOR]
         for each in monitors:
             each.prepare()
+            each.choose_set_order(world)
         self._monitors = [(each.function(), each) for each in monitors]
         # Whether some property has read something that any step may change.
         self._has_wide_reads = True

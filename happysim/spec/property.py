@@ -36,6 +36,7 @@ from typing import Any, Final, NoReturn
 from happysim.content.wrong_calls import explained
 from happysim.model.adoption import unique_ids
 from happysim.model.adoption.id_watch import watching_ids
+from happysim.model.program_node import keeps_set_order
 from happysim.sandbox.rejecting_sandbox import property_sandbox
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.assertions.detection import checks_by_asserting, only_asserts
@@ -135,6 +136,7 @@ class Property(Traits):
         self.sandbox = property_sandbox()
         self._prepared_in: object = None  # `_THIS_PROCESS` after `prepare`
         self._is_known_to_assert = False
+        self._has_set_order = False
         self.declaration = declare_property(self, self.declaration)
 
     def add_bounds(self, bounds: Bounds) -> None:
@@ -168,6 +170,8 @@ class Property(Traits):
         if self._prepared_in is not _THIS_PROCESS:
             self.prepare()
             _notify_observers(self)
+        if not self._has_set_order and arguments and isinstance(arguments[0], NodesByName):
+            self.choose_set_order(arguments[0])
         if type(self.scenario) is FinerScenario and self._is_hidden(arguments):
             return FOUND if self.sort is Sort.EVENTUALLY or self.is_condition else GO_ON
         watched = function
@@ -178,6 +182,12 @@ class Property(Traits):
         except BaseException as error:
             return self.meaning_of_error(error, function, arguments)
         return self.meaning(answer, function, arguments)
+
+    def choose_set_order(self, world: NodesByName) -> None:
+        """For the engine: let its functions see a set in the order that the nodes of `world` do."""
+        kinds = (kind for kinds in world.node_classes.values() for kind in kinds)
+        self.sandbox.sorts_sets = not any(map(keeps_set_order, kinds))
+        self._has_set_order = True
 
     def _is_hidden(self, arguments: Sequence[Any]) -> bool:
         """Return whether a state in `arguments` neither violates this property nor meets a goal."""

@@ -14,11 +14,11 @@ from typing import Any, Generic, TypeVar
 from happysim.content.freeze import Frozen, freeze, thaw, thaw_shared
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.node import Node
-from happysim.model.program_node import ProgramNode, is_program
+from happysim.model.program_node import ProgramNode, is_program, keeps_set_order
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.panics import exception_or_panic
-from happysim.sandbox.rejecting_sandbox import without_randomness
+from happysim.sandbox.rejecting_sandbox import property_sandbox
 from happysim.worlds.views.nodes_by_name import NodesByName
 
 _T = TypeVar("_T")
@@ -77,7 +77,6 @@ class Past(Generic[_T]):
         self.name = name or getattr(update, "__qualname__", "update")
         self.initial, self._update, self._of = freeze(initial, self.name), update, of
         self.programs = programs
-        self._guarded = without_randomness(update)
 
     def __repr__(self) -> str:
         return f"<Past {self.name}>"
@@ -147,8 +146,10 @@ class Past(Generic[_T]):
 
     def _call(self, value: Frozen, node: Any) -> Frozen:
         old = thaw_shared(value)
+        sandbox = property_sandbox()
+        sandbox.sorts_sets = not keeps_set_order(node.__class__)
         try:
-            new = self._guarded(old, node)
+            new = sandbox.run(self._update, old, node)
         except HappysimError:
             raise
         except exception_or_panic() as error:

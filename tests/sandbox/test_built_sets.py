@@ -3,9 +3,10 @@
 import asyncio
 import heapq
 import itertools
+import json
 import sys
 import threading
-from collections import Counter, deque
+from collections import Counter, UserList, deque
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any
@@ -16,6 +17,7 @@ from happysim import (
     Node,
     World,
     action,
+    adopt,
     always,
     bfs,
     check,
@@ -26,6 +28,7 @@ from happysim import (
 )
 from happysim.sandbox.code_observer import shim_tool
 from happysim.spec import gate
+from happysim.worlds.past import Past
 
 # Enough strings that the order of their hashes is almost never the sorted one.
 WORDS = [f"word{number:02}" for number in range(12)]
@@ -33,6 +36,10 @@ CONSTANT = set(WORDS)
 
 
 class Words(set):
+    pass
+
+
+class WordList(list):
     pass
 
 
@@ -98,8 +105,17 @@ READS = {
     "deque": lambda words: list(deque(words)),
     "counter": lambda words: list(Counter(words)),
     "heap": lambda words: heapq.nsmallest(11, words, key=len) + WORDS[-1:],
+    "whole heap": lambda words: heapq.nsmallest(20, words, key=len),
     "chain": lambda words: list(itertools.chain(words)),
+    "alias": lambda words, convert=list: convert(words),
+    "generic": list[str],
+    "map": lambda words: next(map(list, [words])),
+    "json": lambda words: json.loads(json.dumps(words, default=list)),
+    "subclass of list": WordList,
+    "user list": lambda words: UserList(words).data,
 }
+if sys.version_info >= (3, 15):
+    READS["frozen keys"] = lambda words: list(frozendict.fromkeys(words))  # noqa: F821
 SETS = {
     "set": lambda: set(WORDS),
     "frozenset": lambda: frozenset(WORDS),
@@ -139,6 +155,53 @@ def test_each_read_is_sorted_in_a_step():
 def test_each_read_is_sorted_in_each_search():
     for _ in range(2):
         assert check(always(reader)(lambda world: not world["a"].wrong), by=bfs()).exhaustive
+
+
+def test_each_read_is_sorted_in_a_property():
+    assert check(always(reader)(lambda world: not misread()), by=bfs()).exhaustive
+
+
+def test_each_read_is_sorted_in_a_past():
+    past = Past((), lambda value, node: misread())
+    prop = always(reader)(past.reader(lambda world: not past.of(world, "a")))
+    assert check(prop, by=bfs()).exhaustive
+
+
+class Lister:
+    def __init__(self):
+        self.listed = None
+
+    def list(self):
+        self.listed = list(CONSTANT)
+
+
+class Adopter(Node):
+    lister: Any
+
+    @action(when=lambda self: self.lister.listed is None)
+    def read(self, host):
+        self.lister.list()
+
+
+@pytest.mark.usefixtures("finer_steps")
+def test_a_property_sees_the_order_that_an_adopted_object_saw():
+    @always(lambda: World.of(Adopter("a", adopt(Lister()))))
+    def is_in_order(world):
+        return world["a"].lister.listed in (None, list(CONSTANT))
+
+    assert check(is_in_order, by=bfs()).is_sampled
+
+
+class Careless(Node):
+    @action
+    def read(self, host):
+        list(None)
+
+
+def test_a_wrong_call_of_list_is_shown_at_its_line():
+    verdict = check(always(lambda: World.of(Careless("a")))(lambda world: True), by=bfs())
+    assert "TypeError" in verdict.reason
+    assert "set_reads" not in str(verdict)
 
 
 def test_each_read_is_sorted_in_a_simulation():

@@ -125,8 +125,7 @@ def _is_constant(value: Any) -> bool:
 
 def _observed(sandbox: AdoptedSandbox, function: Any, /, *arguments: Any) -> Any:
     """Return `function(*arguments)`, run in `sandbox`, which also sees sets and hashes."""
-    set_reads.install()
-    with set_reads.SET_SLOTS, HASH_CALLS:
+    with set_reads.SHOWN_READS, HASH_CALLS:
         return sandboxed(sandbox, function, *arguments)
 
 

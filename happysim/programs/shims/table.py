@@ -27,7 +27,6 @@ from happysim.programs.shims import (
 )
 from happysim.programs.shims.install import install_shim_at
 from happysim.programs.shims.time_and_random import ProgramSandbox
-from happysim.sandbox import set_reads
 from happysim.sandbox.intercept import apply_patches
 from happysim.sandbox.other_tools import real_modules
 from happysim.sandbox.patching import SHIMS
@@ -100,7 +99,6 @@ def _add_shims(packages: list[str]) -> None:
     for package in packages:
         if package == "asyncio":
             threads.install()
-            set_reads.install()
         for module in library_of(package).optional_modules:
             with suppress(ImportError):
                 importlib.import_module(module)

@@ -23,7 +23,7 @@ from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.output import mute_streams
 from happysim.sandbox.patching import PATCHES, SHIMS
-from happysim.sandbox.set_reads import SET_SLOTS
+from happysim.sandbox.set_reads import SHOWN_READS
 from happysim.sandbox.text_hashes import HASH_CALLS
 from happysim.sandbox.uninterrupted import uninterrupted
 
@@ -109,7 +109,7 @@ class SwappedRun:
         events._set_running_loop(self.loop)
         self._outer_origins = mark_coroutines()
         SCHEDULED.__enter__()
-        SET_SLOTS.__enter__()
+        SHOWN_READS.__enter__()
         HASH_CALLS.__enter__()
         GUARD.arm()
         signals.enter(self.loop)
@@ -120,7 +120,7 @@ class SwappedRun:
         LINGERING.run = None
         GUARD.disarm()
         HASH_CALLS.__exit__()
-        SET_SLOTS.__exit__()
+        SHOWN_READS.__exit__()
         SCHEDULED.__exit__()
         sys.set_coroutine_origin_tracking_depth(self._outer_origins)
         events._set_running_loop(self._outer_loop)

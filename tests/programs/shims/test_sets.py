@@ -1,6 +1,7 @@
 """A program that sees the order of a set has no proof, and keeps this process's order."""
 
 import asyncio
+import itertools
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from weakref import WeakSet
@@ -71,6 +72,7 @@ FIRSTS = {
     "add": added_to_list,
     "sorted tie": lambda: sorted(names(), key=len),
     "text": lambda: f"{names()}",
+    "chain": lambda: list(itertools.chain(names())),
     "subclass": lambda: next(iter(Names(["ann", "bob"]))),
 }
 
