@@ -76,7 +76,7 @@ def add_options(parser: pytest.Parser) -> None:
         "--happysim-update",
         action="store_true",
         help="update the collected traces, as `happysim shrink --update` does: accept each pass "
-        "that has a warning, and record each expected violation again that has diverged",
+        "that has a doubt, and record each expected violation again that has diverged",
     )
     group.addoption(
         "--happysim-budget",

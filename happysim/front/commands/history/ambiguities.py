@@ -177,7 +177,7 @@ def _result_alternatives(
         )
     if result.model == "lock" and options.model is None:
         cause = "the model lock has no owner, so any client may release it"
-        yield _Alternative(cause, {"model": OWNED_LOCK}, f"--model {OWNED_LOCK}")
+        yield _Alternative(cause, {"model": OWNED_LOCK}, f"--model {OWNED_LOCK}", "--model lock")
     is_counter = result.model in COUNTERS
     if is_counter and options.add_results is None and has_add_results(contents.recording):
         cause = "the result of an add may be the counter's new value"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 from collections import Counter
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Literal
 
@@ -270,13 +271,12 @@ def _report(
     console: Console,
 ) -> ResultStatus:
     counts = counts_of(contents)
+    if result.holds and not counts["ok"]:
+        result = replace(result, holds=None, text="unknown: no call succeeded")
     lines = [f"{path}: {result.text} ({size_text(contents, counts)})"]
     lines += [f"  {each}" for each in reading_lines(contents, result, counts)]
     lines += [f"  note: {each}" for each in result.notes]
     console.out(plain("\n".join(lines)), highlight=False)
-    if result.holds and not counts["ok"]:
-        result.notes.append("no call succeeded, so this verdict says nothing about the system")
-        print(plain(f"happysim: warning: {path}: {result.notes[-1]}"), file=sys.stderr)
     proof = result.prove() if result.prove else Proof("")
     recording = contents.recording
     if result.history is not None and proof.part is not None:

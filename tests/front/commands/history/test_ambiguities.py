@@ -77,7 +77,7 @@ CASES = {
     "nil read": (NIL_READ, "", 1, "which Knossos treats as matching any value"),
     "nil read allowed": (NIL_READ, "--nil-reads any", 0, ""),
     "initial value": (edn("read||0"), "", 1, "with --initial 0"),
-    "all failed": (edn("write|1||fail"), "", 0, "warning: h: no call succeeded"),
+    "all failed": (edn("write|1||fail"), "", 3, "unknown: no call succeeded"),
     "none committed": (edn("txn|[[:w 1 1]]||info"), "", 3, "no transaction committed"),
     "set": (edn("add|1", "add|2", "add|3||info", "read||#{2}"), "", 1, "invalid: 1 lost element"),
     "set in a table": (table("", "add,1,", "add,2,", "read,,#{2 1}"), "", 0, "model set"),
