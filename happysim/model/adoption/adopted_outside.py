@@ -212,7 +212,9 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         repeated: Iterable[int] | None = None,
         readings: Iterable[tuple[str, int]] | None = None,
     ) -> None:
-        self.now_ns, self.draws, self.before = outside.now_ns, outside.draws, outside
+        self.now_ns = outside.now_ns
+        self.draws = outside.draws
+        self.before = outside
         self.readings, self._asks_host = dict(readings or ()), readings is None
         self.seeded = outside.seeded.copy() if outside.seeded else None
         self.drawn: list[int] = []

@@ -152,7 +152,7 @@ def _causes(first: Step, second: Step, original: Original) -> list[Step] | None:
         step = original.by_number.get(number)
         if step is None:
             continue
-        is_ahead = is_ordered and _is_ahead(step, second)
+        is_ahead = is_ordered and is_ahead_of(step, second)
         if step is first:
             return None if is_ahead or number in senders else causes[::-1]
         is_copy = step.message is not None and step.message == second.message
@@ -163,7 +163,7 @@ def _causes(first: Step, second: Step, original: Original) -> list[Step] | None:
     return causes[::-1]
 
 
-def _is_ahead(step: Step, other: Step) -> bool:
+def is_ahead_of(step: Step, other: Step) -> bool:
     """Return whether the message of `step` was sent before that of `other`, on the same link."""
     if step.message is None or other.message is None:
         return False
@@ -174,7 +174,7 @@ def _missing_ahead(step: Step, original: Original) -> list[Step]:
     """Return the missing messages that an ordered link has to deliver before that of `step`."""
     if not (step.is_missing and original.run.world.tables.declared.is_ordered):
         return []
-    return [other for other in original.missing if _is_ahead(other, step)]
+    return [other for other in original.missing if is_ahead_of(other, step)]
 
 
 def _forward(first: Step, causes: list[Step], moved: list[Step], original: Original) -> Change:

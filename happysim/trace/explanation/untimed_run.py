@@ -13,7 +13,7 @@ from happysim.model.choice import Choice
 from happysim.spec.continuation_rule import fault_free_steps, repairs
 from happysim.spec.property import Sort
 from happysim.trace.explanation.changed_run import Baseline, ChangedRun, Sequel
-from happysim.trace.explanation.changes import Change
+from happysim.trace.explanation.changes import Change, is_ahead_of
 from happysim.trace.explanation.manner import Manner
 from happysim.trace.explanation.original import Original, Step, identity_of
 from happysim.trace.explanation.pending import Wish
@@ -145,6 +145,9 @@ class UntimedRun(ChangedRun[Place]):
         if not self._pair:
             return not queue or queue[0] >= step.number
         first, second = self._pair
+        is_ordered = self._stepper.tables.declared.is_ordered
+        if is_ordered and first.number not in self._taken and is_ahead_of(first, step):
+            return False  # A notice of a reset could pass the message of `first`, and so lose it.
         if step.is_missing or self._may_move(step):
             return not queue or queue[0] > first.number
         follows_pair = step.number > second.number and step.choice.node == second.choice.node
