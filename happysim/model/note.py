@@ -171,6 +171,8 @@ LIKELY_BUG = "likely bug set aside"
 # The `detail` of the assumption that the steps which `converges` takes for repairs do not write.
 # Only -v and JSON have it.
 REPAIRS = "repairs"
+# The `detail` of the note that a search has not reached a witness that is not required.
+UNREACHED_WITNESS = "unreached witness"
 # The `detail` of a note on the handlers that run only beyond the user's bound.
 EXCLUDED_HANDLERS = "excluded handlers"
 # The `detail` of a note that names the simulated run of a counterexample, before any shrinking.

@@ -15,7 +15,15 @@ from typing import NamedTuple
 
 from happysim.model.choice import BUDGETS
 from happysim.model.faults import Faults, budget_text
-from happysim.model.note import EXCLUDED_HANDLERS, Note, doubt, hint, info, vacuous
+from happysim.model.note import (
+    EXCLUDED_HANDLERS,
+    UNREACHED_WITNESS,
+    Note,
+    doubt,
+    hint,
+    info,
+    vacuous,
+)
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import TAKES_ALLOWS, invariant_of, is_of_suite
@@ -154,7 +162,9 @@ def _on_witnesses(reached: Facts, expected: Facts, scope: str) -> Iterator[Note]
             yield hint(text, witness.lack, companion.name, missing)
         else:
             own_scope = scope if witness.is_inferred else ""
-            yield nothing_to_check(companion.name, witness.lack, own_scope, missing)
+            yield nothing_to_check(
+                companion.name, witness.lack, own_scope, missing or UNREACHED_WITNESS
+            )
 
 
 def _on_handlers(reached: Facts, expected: Facts, scope: str) -> Iterator[Note]:

@@ -20,7 +20,7 @@ from typing import Any
 
 from happysim.errors import HappysimError
 from happysim.model.adoption.connected_times import FAILS_AFTER_IDLE_HOUR, has_idle_hour
-from happysim.model.note import Note, NoteKind, doubt, sampled
+from happysim.model.note import UNREACHED_WITNESS, Note, NoteKind, as_notes, doubt, sampled
 from happysim.model.program_form import (
     CUTS,
     DRAWS,
@@ -320,6 +320,7 @@ class _SecondSearch:
         doubts = (note for note in second.notes if _is_kept_doubt(note))
         is_out_of_turn = second.stopped == "seconds" and isinstance(self._bounds.seconds, Turn)
         is_stopped = second.stopped == "interrupt" or (is_out_of_turn and self._has_proof)
+        warnings = (note for note in first.warnings if not self._is_witnessed(note, second))
         report = replace(
             first,
             worlds=first.worlds + second.worlds,
@@ -328,10 +329,19 @@ class _SecondSearch:
             seconds=first.seconds + second.seconds,
             complete=first.complete and second.complete,
             stopped=second.stopped if is_stopped else first.stopped,
-            warnings=tuple(note for note in first.warnings if not _is_untried(note)),
+            warnings=tuple(note for note in warnings if not _is_untried(note)),
             held_fixed=tuple(dict.fromkeys(note for note in assumed if not _is_untried(note))),
         )
         return report.with_warnings([note for note in doubts if note not in report.held_fixed])
+
+    def _is_witnessed(self, note: str, second: Report) -> bool:
+        """Return whether `note` is on a witness that the first search lacks, but not `second`."""
+        if not (isinstance(note, Note) and note.detail == UNREACHED_WITNESS):
+            return False
+        if all(prop.name != note.subject for prop in self._copies):
+            return False
+        lacks = as_notes(second.warnings, NoteKind.WARNING)
+        return all((lack.subject, lack.brief) != (note.subject, note.brief) for lack in lacks)
 
     @property
     def _what(self) -> str:

@@ -20,8 +20,9 @@ _LACK = (
     "it skips a check because `is_up` is false of a program that has ended (write `p.is_up or "
     "p.is_done`, or `p.is_up and not p.is_done` to skip it on purpose)"
 )
-# Reading only these checks nothing about a node, a program or a world.
-_STATUS = frozenset({"is_up", "is_done", "name", "names"})
+# Reading only these checks nothing about a node, a program or a world. `Property.ask` itself reads
+# `tables`, once any program of this process has drawn an id.
+_STATUS = frozenset({"is_up", "is_done", "name", "names", "tables"})
 # Among the reads, this says that an ended program was taken for one that is up.
 _HAS_ENDED = "", "has ended"
 

@@ -178,8 +178,12 @@ def _inferred(prop: Property, scenario: Scenario, bounds: Bounds) -> Iterator[Wi
         if any(members_of(getattr(each, "kind", None)) for each in tables.processes):
             for part in PARTS.of(prop.function) or (prop,):
                 yield from ended_program_witnesses(part)
-        # A witness need not be symmetric, and each step of a program is expensive.
-        if (tables.symmetry is not None and bounds.symmetry) or tables.has_programs:
+        # A witness need not be symmetric.
+        if tables.symmetry is not None and bounds.symmetry:
+            return
+        # Each step of a program is expensive, so only its triggers are sought.
+        if tables.has_programs:
+            yield from _of_triggers(prop, scenario)
             return
     is_recovery = prop.sort is Sort.ALWAYS and not prop.liveness.can_simulate
     if is_recovery or (prop.sort is Sort.EVENTUALLY and can.is_simulated):
@@ -187,13 +191,19 @@ def _inferred(prop: Property, scenario: Scenario, bounds: Bounds) -> Iterator[Wi
         if is_users(goal) or not is_recovery:
             unmet = partial(_is_unmet, replace(prop, function=goal))
             yield Witness(unmet, "its goal was never false", is_inferred=True)
-    elif prop.sort in (Sort.ALWAYS, Sort.QUIESCENT):
+    elif prop.sort.is_of_clients:
+        yield from _of_history(prop, scenario, bounds)
+    else:
+        yield from _of_triggers(prop, scenario)
+
+
+def _of_triggers(prop: Property, scenario: Scenario) -> Iterator[Witness]:
+    """Yield the conditions in front of the checks of `prop`, if it is an invariant or of steps."""
+    if prop.sort in (Sort.ALWAYS, Sort.QUIESCENT):
         parts = PARTS.of(prop.function) or (prop,)
         yield from filter(None, (trigger_witness(each.function, scenario) for each in parts))
     elif prop.sort is Sort.STEP_ALWAYS:
         yield from filter(None, [step_trigger_witness(prop.function, scenario)])
-    elif prop.sort.is_of_clients:
-        yield from _of_history(prop, scenario, bounds)
 
 
 def _of_history(prop: Property, scenario: Scenario, bounds: Bounds) -> Iterator[Witness]:

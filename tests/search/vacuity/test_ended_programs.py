@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from happysim import World, always, bfs, check, program, quiescent, uniform
+from happysim.model.adoption import unique_ids
 
 
 class Counter:
@@ -43,6 +44,11 @@ def is_warned(decorator, function, by=None, **arguments):
 )
 def test_a_check_that_is_skipped_for_an_ended_program_gets_a_warning(decorator, function):
     assert is_warned(decorator, function)
+
+
+def test_the_warning_stays_after_a_program_has_drawn_an_id(monkeypatch):
+    monkeypatch.setattr(unique_ids, "are_drawn", lambda: True)
+    assert is_warned(quiescent, lambda w: has_counted(w["a"]))
 
 
 def test_random_runs_give_the_warning_too():
