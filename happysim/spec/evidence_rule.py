@@ -26,7 +26,7 @@ from happysim.model.note import (
 )
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
-from happysim.spec.suite import TAKES_ALLOWS, invariant_of, is_of_suite
+from happysim.spec.suite import TAKES_ALLOWS, invariant_of, is_of_built_in_suite, is_of_suite
 from happysim.spec.witness import Missing, witness_of
 
 REACH_IT = "correct the property, or let the scenario reach a state in which it checks something"
@@ -94,13 +94,15 @@ def vacuity_doubt(note: Note, prop: Property, answer: str = REACH_IT) -> Note:
     It stays a note in a built-in suite, whose other scenarios may test the invariant; see
     `search/vacuity/required.py`.
     """
-    if is_of_suite(prop.scenario):
+    if is_of_built_in_suite(prop.scenario):
         return note
     return doubt(note, answer, waiver=f"vacuous:{_lasting_name(prop)}")
 
 
 def _lasting_name(prop: Property) -> str:
     """Return the name that commands and pytest give to `prop`, also if `check` was called."""
+    if is_of_suite(prop.scenario):
+        return invariant_of(prop.name).rpartition(".")[2]
     variables = getattr(sys.modules.get(prop.module), "__dict__", {})
     for name, value in variables.items():
         if value is prop:

@@ -204,6 +204,11 @@ def is_of_suite(scenario: Scenario) -> bool:
     return scenario.function.__module__ == "happysim.suites"
 
 
+def is_of_built_in_suite(scenario: Scenario) -> bool:
+    """Return whether a built-in suite has created `scenario`, and not a `Case` of the user's."""
+    return TAKES_ALLOWS.of(scenario.function) is not None
+
+
 def _takes_idle(scenario: Scenario) -> bool:
     found = is_of_suite(scenario) and signature(scenario.function).parameters.get(IDLE)
     return getattr(found, "default", None) == ()

@@ -41,7 +41,7 @@ from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.property_marks import PARTS, SKIPPED
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.suite import is_of_suite
+from happysim.spec.suite import is_of_built_in_suite, is_of_suite
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
@@ -105,6 +105,7 @@ def vacuity_notes(
     # The others concern the code of a scenario, its scripts and its properties.
     if not is_of_suite(scenario):
         notes += _ignored_arguments(scenario)
+    if not is_of_built_in_suite(scenario):
         _check_scripts(starts[:1])
         notes += (note for prop in passing for note in _of_property(prop, report, starts))
     return list(dict.fromkeys(notes))

@@ -24,7 +24,7 @@ from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.property_marks import PARTS
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.suite import is_of_suite
+from happysim.spec.suite import is_of_built_in_suite, is_of_suite
 from happysim.spec.witness import (
     IS_COMPANION,
     IS_REQUIRED,
@@ -170,7 +170,7 @@ def _inferred(prop: Property, scenario: Scenario, bounds: Bounds) -> Iterator[Wi
     They are inferred from the kind of `prop`, or from its source.
     """
     can = capabilities(bounds.by)
-    if is_of_suite(scenario) or has_checkpoint(bounds.by):
+    if is_of_built_in_suite(scenario) or has_checkpoint(bounds.by):
         return
     if not can.is_simulated:
         tables = scenario.tables
