@@ -1,6 +1,6 @@
 """Hidden state detection: finds globals, closures and class attributes that handlers change.
 
-`HiddenState` records the value of each such variable, and compares it after a check. It watches
+`HiddenState` records the value of each such variable, and compares it after each call. It watches
 those that a node's class names from the start, and those of any other function from the moment at
 which a handler is seen to call it.
 """
@@ -19,27 +19,41 @@ from happysim.errors import DeterminismError
 from happysim.sandbox.code_observer import CodeObserver
 from happysim.sandbox.cpython import ATOMS, nested_code
 from happysim.sandbox.intercept import sandboxed
-from happysim.sandbox.named_places import AttributeNames, Walk, walk_of
+from happysim.sandbox.named_places import (
+    AttributeNames,
+    MutatedResults,
+    Walk,
+    globals_of_library,
+    walk_of,
+)
 from happysim.sandbox.ownership import Owner, Ownership, package_of
 from happysim.sandbox.place_names import ONE_PLACE, Place, is_named_by, shortest_name
 from happysim.sandbox.rejecting_sandbox import is_free_module
 from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_contents
 from happysim.sandbox.stacks import function_of
+from happysim.sandbox.suspect_state import SHIPPED, SuspectState, is_ignored
+from happysim.sandbox.tripwire import Tripwire
 from happysim.sandbox.value_summaries import (
     CODE,
     PARTS_MAX,
     UsersCode,
     is_large,
+    objects_in,
     parts_of,
+    state_reader_of,
     summary_of,
     users_code,
     whole_summary_of,
 )
 
 _T = TypeVar("_T")
-# A later step may undo a change, so the variables are also compared after some calls of handlers.
-# Each interval is this part of the calls so far, which makes about 50 comparisons in a million.
+# A version of the suspect state is recorded after some calls of handlers. Each interval is this
+# part of the calls so far, which makes about 50 comparisons in a million.
 _INTERVAL = 1 / 4
+# These libraries for values have large caches in their globals, and no other state.
+_OF_VALUES = frozenset(
+    {"attr", "attrs", "cryptography", "google", "msgspec", "numpy", "pydantic", "pydantic_core"}
+)
 # The modules that call the user's code inside a handler, but for a purpose of their own.
 _ASIDE = (
     "happysim.sandbox.watchdog",
@@ -74,14 +88,17 @@ class _Watched(NamedTuple):
 class HiddenState:
     """A snapshot of the globals and other non-field state that the node classes `kinds` use.
 
-    Only the user's code is watched, as `ownership` defines it: libraries keep caches of their own.
+    Only a change of the user's state is an error, as `ownership` defines it, because libraries keep
+    caches of their own. Their state is among the `suspects`, as are functions and methods.
     The places that `allows` names may change. So may the objects whose addresses are `of_threads`,
     because a running thread holds them.
 
     Attributes:
         guards_steps: Whether each new step is made by `guarded`, which is slow.
         unwatched: Names the state that handlers can reach but that is not compared, such as that
-            of a library.
+            of compiled code.
+        library_places: The suspects that are globals of a library.
+        gap: Why the state of a library prevents a proof, or "".
         may_miss_calls: Whether handlers have a way to call functions that no code names, which
             only an observer sees.
     """
@@ -96,7 +113,14 @@ class HiddenState:
         self.kinds = tuple(kinds)
         self.guards_steps = False
         self.unwatched: set[str] = set()
-        self._ownership = ownership
+        self.library_places: set[Place] = set()
+        self.gap = ""
+        self.suspects = SuspectState(ownership)
+        self.ownership = ownership
+        self._allows_threads = "threads" in allows
+        self._tripwire = Tripwire(ownership)
+        # The variables that are not yet in `_tripwire`, because no handler has been observed.
+        self._unarmed: list[_Watched] = []
         self._of_threads = of_threads
         self._allowed = [
             word.removeprefix(ONE_PLACE) for word in allows if word.startswith(ONE_PLACE)
@@ -106,10 +130,10 @@ class HiddenState:
         self._places: set[Place] = set()
         # Each variable that must not change, with its first summary.
         self._before: list[tuple[_Watched, Any]] = []
-        # The same variables, each with the functions or methods that it had at first.
-        self._code_before: list[tuple[_Watched, list[object]]] = []
         # Those that are too large for that summary, each with a whole one.
         self._large_before: list[tuple[_Watched, list[Any]]] = []
+        # Likewise the caches, each with all of its mutated results.
+        self._caches_before: list[tuple[_Watched, list[str]]] = []
         # The classes and functions whose places are among those.
         self._visited: set[Any] = set()
         # The functions that handlers have called, and the code that is nested in them, by address.
@@ -131,11 +155,12 @@ class HiddenState:
             report = partial(sandboxed, None, self._on_call, kind)
             self._observers[kind] = CodeObserver(report, self._count_call)
             self._observers[kind].is_needed_throughout = self.may_miss_calls
+            self._arm()
         return self._observers[kind]
 
     def watch(self, kind: type, roots: Iterable[object]) -> None:
         """Also watch what `roots` reach, which the handlers of `kind` can use."""
-        walk = Walk(self._ownership, self._visited)
+        walk = Walk(self.ownership, self._visited)
         walk.follow(roots)
         self._add({kind: walk})
         self.may_miss_calls |= walk.has_lookups
@@ -146,11 +171,12 @@ class HiddenState:
         Return False if another call of the same code may have other variables.
         """
         code = frame.f_code
-        owner = self._ownership.of_frame(frame)
+        owner = self.ownership.of_frame(frame)
         if owner is Owner.LIBRARY:
             if _is_aside(frame):
                 return is_free_module(frame.f_globals.get("__name__"))
             self.unwatched.add(f"the package `{package_of(frame)}`")
+            self._watch_library(frame)
         if owner is not Owner.USER:
             return True
         if id(code) in self._inner_code:  # Its globals are watched, and its cells end with a step.
@@ -165,17 +191,59 @@ class HiddenState:
         return function is None or set(code.co_freevars) <= {"__class__"}
 
     def _count_call(self) -> None:
-        """Count a call of a handler, and now and then look for a change."""
+        """Look for a change after a call of a handler, because a later one may undo it."""
+        if self._earlier_change is None and self._tripwire.is_tripped():
+            self._earlier_change = sandboxed(None, self._change_of_values)
         self._calls += 1
-        if self._calls < self._next_comparison or self._earlier_change is not None:
+        if self._calls >= self._next_comparison:
+            self._next_comparison = self._calls + 1 + int(self._calls * _INTERVAL)
+            sandboxed(None, self.suspects.note_version)
+
+    def _change_of_values(self) -> Change | None:
+        """Like `changed`, but without the caches, because reading those calls the user's code."""
+        plain = [pair for pair in self._before if not isinstance(pair[0].look, MutatedResults)]
+        return self._change_among(plain) or self._large_change()
+
+    def _watch_library(self, frame: FrameType) -> None:
+        """Add the globals that the library's function in `frame` names to the suspects."""
+        package = package_of(frame)
+        if package in _OF_VALUES or is_ignored(package, self.ownership):
             return
-        self._next_comparison = self._calls + 1 + int(self._calls * _INTERVAL)
-        # The others are slow to read. That of a cache even calls the user's code.
-        plain = [pair for pair in self._before if isinstance(pair[0].look, Global | Attribute)]
-        self._earlier_change = sandboxed(None, self._change_among, plain)
+        for place, look in globals_of_library(frame).items():
+            if place not in self.library_places and type(look()) not in CODE:
+                self.library_places.add(place)
+                if not self._is_allowed(place):
+                    self.suspects.add(place, look)
+
+    def _arm(self) -> None:
+        """Begin to compare the new variables after each call, and the opaque objects in them."""
+        while self._unarmed:
+            kind, place, look = self._unarmed.pop()
+            if isinstance(look, MutatedResults) or place.owner.startswith(SHIPPED):
+                continue
+            if isinstance(look, AttributeNames) or type(look()) in CODE:
+                self.suspects.add(place, look)
+                continue
+            if look() is None:  # It may get a function.
+                self.suspects.add(place, look)
+            self._tripwire.add(look)
+            for value, parts in objects_in(look(), self.ownership):
+                if parts is None:
+                    self._watch_opaque(kind, place, value)
+
+    def _watch_opaque(self, kind: type, place: Place, value: object) -> None:
+        """Watch the library's object `value`, which is in `place`."""
+        read = state_reader_of(value)
+        if id(value) in self._of_threads or (read and self._allows_threads):
+            self.unwatched.add(place.text)
+        elif read:
+            self._before.append((_Watched(kind, place, read), self._summary_of(read)))
+            self._tripwire.add(read)
+        else:
+            self.suspects.add(place, lambda: value)
 
     def _watch_call(self, kind: type, frame: FrameType, function: FunctionType | None) -> None:
-        walk = Walk(self._ownership, self._visited)
+        walk = Walk(self.ownership, self._visited)
         walk.follow_call(frame, function)
         self._add({kind: walk})
         _, *inner = nested_code(frame.f_code)
@@ -207,6 +275,8 @@ class HiddenState:
         if self._undo is not None:
             self._undo += self._saved(new.values())
         self._watched |= new
+        if self._observers:
+            self._arm()
         for walk in walks.values():
             self._visited |= walk.visited
             self.unwatched |= walk.unwatched
@@ -214,9 +284,11 @@ class HiddenState:
     def _record(self, variable: _Watched) -> None:
         look = variable.look
         self._before.append((variable, self._summary_of(look)))
-        self._code_before.append((variable, _code_in(look)))
-        if not isinstance(look, AttributeNames) and is_large(look(), self._ownership):
-            self._large_before.append((variable, whole_summary_of(look(), self._ownership)))
+        self._unarmed.append(variable)
+        if isinstance(look, MutatedResults):
+            self._caches_before.append((variable, look(None)))
+        elif not isinstance(look, AttributeNames) and is_large(look(), self.ownership):
+            self._large_before.append((variable, whole_summary_of(look(), self.ownership)))
 
     def _summary_of(self, look: Callable[[], Any]) -> Any:
         if isinstance(look, AttributeNames):
@@ -224,8 +296,8 @@ class HiddenState:
         value = look()
         # The code of others is ignored, because a module may be imported lazily.
         if type(value) in CODE:
-            return users_code(value, self._ownership)
-        return summary_of(value, self._ownership)
+            return users_code(value, self.ownership)
+        return summary_of(value, self.ownership)
 
     def _is_allowed(self, place: Place) -> bool:
         return any(is_named_by(place, name, self._places) for name in self._allowed)
@@ -238,19 +310,20 @@ class HiddenState:
         change = self._change_among(self._before) or self._earlier_change
         if change or is_quick:
             return change
+        for (kind, place, results), before in self._caches_before:
+            if isinstance(results, MutatedResults) and results(None) != before:
+                return Change(kind, place, self.name_of(place))
+        return self._large_change()
+
+    def _large_change(self) -> Change | None:
         for (kind, place, look), before in self._large_before:
-            if whole_summary_of(look(), self._ownership) != before:
-                return Change(kind, place, shortest_name(place, self._places))
+            if whole_summary_of(look(), self.ownership) != before:
+                return Change(kind, place, self.name_of(place))
         return None
 
-    def replaced_code(self) -> Iterator[str]:
-        """Yield the description of each variable or class that has other functions than at first.
-
-        That alone is no change, because lazy imports and caches replace functions too.
-        """
-        for variable, before in self._code_before:
-            if [*map(id, _code_in(variable.look))] != [*map(id, before)]:
-                yield variable.place.text
+    def name_of(self, place: Place) -> str:
+        """Return the name by which `allows=` exempts `place`."""
+        return shortest_name(place, self._places)
 
     def _change_among(self, variables: Iterable[tuple[_Watched, Any]]) -> Change | None:
         for (kind, place, look), before in variables:
@@ -258,7 +331,7 @@ class HiddenState:
             is_lazy_import = before is None and isinstance(after, UsersCode)
             if after != before and not is_lazy_import:
                 named = min(before ^ after) if isinstance(look, AttributeNames) else place
-                return Change(kind, place, shortest_name(named, self._places))
+                return Change(kind, place, self.name_of(named))
         return None
 
     def save(self) -> None:
@@ -276,7 +349,7 @@ class HiddenState:
             value = pending.popleft()
             if type(value) in ATOMS or type(value) in CODE or isinstance(value, type):
                 continue
-            if id(value) not in seen and (parts := parts_of(value, self._ownership)) is not None:
+            if id(value) not in seen and (parts := parts_of(value, self.ownership)) is not None:
                 seen[id(value)] = value
                 undo.append(saved_contents(value))
                 pending += parts[:PARTS_MAX]
@@ -316,16 +389,6 @@ def hidden_state_error(change: Change) -> DeterminismError:
         "object set an attribute in its constructor; or, if no behaviour depends on it, as with a "
         f'cache, write World.of(..., allows=["{ONE_PLACE}{name}"])'
     )
-
-
-def _code_in(look: Callable[[], Any]) -> list[object]:
-    """Return the function that `look` reads, or the methods of the class that it inspects."""
-    values: Iterable[object] = ()
-    if isinstance(look, AttributeNames):
-        values = vars(look.kind).values()
-    elif isinstance(look, Global | Attribute):
-        values = [look()]
-    return [value for value in values if type(value) in CODE]
 
 
 def _holder_of(look: Callable[[], Any]) -> object:

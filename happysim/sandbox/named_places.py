@@ -25,14 +25,19 @@ from happysim.sandbox.place_names import Place
 from happysim.sandbox.rejecting_sandbox import is_free_module
 from happysim.sandbox.saved_values import Attribute, Global
 from happysim.sandbox.stacks import variables_of
-from happysim.sandbox.value_summaries import CODE, PARTS_MAX, is_followed, parts_of, summary_of
+from happysim.sandbox.value_summaries import (
+    CODE,
+    PARTS_MAX,
+    is_followed,
+    parts_of,
+    state_reader_of,
+    summary_of,
+)
 
-# How many results of a cached function are compared with fresh ones.
+# How many results of a cached function are compared with fresh ones in a quick comparison.
 _RECHECKED_RESULTS = 8
 _CACHED = type(lru_cache(lambda: None))
 _CONTAINERS = (list, dict, set, deque, bytearray)
-# The standard modules whose objects are state that cannot be compared, such as queues and locks.
-_OF_OPAQUE_STATE = ("queue", "_queue", "threading", "_thread", "asyncio.queues", "asyncio.locks")
 # With these names, code can look up a function that it does not name.
 _LOOKUPS = frozenset(
     {"__import__", "__subclasses__", "eval", "exec", "globals", "import_module", "modules"}
@@ -56,6 +61,51 @@ class AttributeNames:
 
     def __call__(self) -> list[Place]:
         return [_class_attribute(self.kind, name) for name in _attributes(self.kind)]
+
+
+@dataclasses.dataclass(eq=False)
+class MutatedResults:
+    """The getter that detects mutated results of the `functools.cache` function `cached`."""
+
+    cached: Any
+    ownership: Ownership
+
+    def __call__(self, count: int | None = _RECHECKED_RESULTS) -> list[str]:
+        """Return the arguments of those among the first `count` results, or among all."""
+        caches = [each for each in gc.get_referents(self.cached) if type(each) is dict]
+        keys = next((list(each) for each in caches if each is not vars(self.cached)), [])
+        return [repr(key) for key in keys[:count] if self._is_mutated(key)]
+
+    def _is_mutated(self, key: Any) -> bool:
+        arguments, keywords = _call_of(key, self.cached.cache_parameters()["typed"])
+        with suppress(Exception):  # A call that fails now proves nothing.
+            kept = self.cached(*arguments, **keywords)
+            is_own = is_followed(type(kept).__module__, self.ownership)
+            if is_own or isinstance(kept, _CONTAINERS) or state_reader_of(kept):
+                fresh = self.cached.__wrapped__(*arguments, **keywords)
+                return bool(self._summary_of(kept) != self._summary_of(fresh))
+        return False
+
+    def _summary_of(self, result: object) -> Any:
+        read = state_reader_of(result)
+        return summary_of(read() if read else result, self.ownership)
+
+
+def _call_of(key: Any, is_typed: bool) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    """Return the arguments and keywords for which `functools.lru_cache` has made `key`.
+
+    A key has the arguments, then a marker and the names and values of any keywords, and then the
+    class of each value if it `is_typed`.
+    """
+    if type(key) is not tuple:
+        return (key,), {}
+    marker = next((at for at, part in enumerate(key) if type(part) is object), None)
+    if marker is None:
+        return key[: len(key) // 2] if is_typed else key, {}
+    pairs = key[marker + 1 :]
+    if is_typed:
+        pairs = pairs[: (len(pairs) - marker) // 3 * 2]
+    return key[:marker], dict(zip(pairs[::2], pairs[1::2], strict=False))
 
 
 # For each variable: a function that reads its current value.
@@ -122,8 +172,6 @@ class Walk:
                 # `hasattr` would create that method on a `MagicMock`.
                 if parts is None and any("__next__" in vars(base) for base in type(value).__mro__):
                     self.unwatched.add(f"an iterator of the class `{type(value).__name__}`")
-                elif parts is None and type(value).__module__ in _OF_OPAQUE_STATE:
-                    self.unwatched.add(f"an object of the class `{type(value).__name__}`")
                 if parts is None and _may_hold_functions(value, ownership):
                     self.has_lookups = True
                 pending += [type(value), *(parts or [])[:PARTS_MAX]]
@@ -132,9 +180,8 @@ class Walk:
         """Add the results of the function `cached`. Caching is allowed, but mutating one is not."""
         if is_followed(cached.__module__, self._ownership):
             text = f"the cache of `{cached.__qualname__}`"
-            look = partial(_mutated_results, cached, self._ownership)
-            self.places[_part_of(cached, "cache", text)] = look
-            self.unwatched.add(text)  # Only some of its results are compared.
+            self.places[_part_of(cached, "cache", text)] = MutatedResults(cached, self._ownership)
+            self.unwatched.add(text)  # The objects of libraries among its results are not compared.
 
     def _in_code(self, code: type | FunctionType) -> list[Any]:
         """Add the places of a class or a function, and return the objects to visit."""
@@ -261,6 +308,14 @@ def _in_globals(
     return values
 
 
+def globals_of_library(frame: FrameType) -> _Places:
+    """Return the globals of its own module that the library's function in `frame` names."""
+    space = frame.f_globals
+    module = str(space.get("__name__"))
+    names = sorted(names_in(frame.f_code) & space.keys())
+    return {_global(module, name): Global(space, name) for name in names if name[:2] != "__"}
+
+
 def _imported(code: CodeType, space: dict[str, Any]) -> Iterator[dict[str, Any]]:
     """Yield the globals of the loaded modules that `code` imports."""
     for name, _, level in imports_in(code):
@@ -296,24 +351,3 @@ def _decimal_context() -> list[Any]:
     context = sys.modules["decimal"].getcontext()
     names = ("prec", "rounding", "Emin", "Emax", "capitals", "clamp")
     return [*(getattr(context, name) for name in names), *context.traps.values()]
-
-
-def _mutated_results(cached: Any, ownership: Ownership) -> list[Any]:
-    """Return the arguments for which the `functools.cache` function `cached` has a mutated result.
-
-    Only a few mutable results are checked, because each check calls the function again.
-    """
-    caches = [each for each in gc.get_referents(cached) if type(each) is dict]
-    keys = next((list(each) for each in caches if each is not vars(cached)), [])
-    found = []
-    for key in keys[:_RECHECKED_RESULTS]:
-        given = key if type(key) is tuple else (key,)
-        if cached.cache_parameters()["typed"] or any(type(each) is object for each in given):
-            continue  # it was called with keywords
-        with suppress(Exception):  # A call that fails now proves nothing.
-            kept = cached(*given)
-            if isinstance(kept, _CONTAINERS) or is_followed(type(kept).__module__, ownership):
-                own = cached.__wrapped__(*given)
-                if summary_of(kept, ownership) != summary_of(own, ownership):
-                    found.append(repr(key))
-    return found

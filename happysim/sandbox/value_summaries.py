@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
+import asyncio
 import enum
+import gc
 import logging
+import queue
+import sys
+import threading
+import warnings
 from builtins import hash, id  # A check for determinism replaces these builtins.
 from collections import ChainMap, UserDict, UserList, deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
+from contextlib import suppress
 from contextvars import ContextVar
 from functools import cached_property, partial
-from itertools import count, cycle
+from itertools import count, cycle, islice
+from operator import attrgetter, methodcaller
 from pathlib import PurePath
-from threading import local
 from types import (
     BuiltinFunctionType,
     FunctionType,
@@ -25,6 +32,7 @@ from types import (
 from typing import Any, NamedTuple
 
 from happysim.sandbox.cpython import ATOMS, attributes_of, slots_of
+from happysim.sandbox.itertools_state import recipe_of
 from happysim.sandbox.ownership import Owner, Ownership
 
 # A quick summary has only the first part of a larger value, because it is made often.
@@ -35,12 +43,27 @@ _SMALL_PARTS_MAX = 16
 CODE = frozenset({FunctionType, ModuleType, type, property, classmethod, staticmethod})
 _COLLECTIONS = (list, tuple, set, frozenset, deque)
 # Standard classes whose attributes are all of their state.
-_PLAIN_HOLDERS = (local, SimpleNamespace, ChainMap, UserDict, UserList)
+_PLAIN_HOLDERS = (threading.local, SimpleNamespace, ChainMap, UserDict, UserList)
 # Standard classes that write to their own attributes in a mere read, with those attributes. All
 # other attributes of a user's subclass are compared.
 _OF_STANDARD_BASES: dict[type, Collection[str]] = {
     logging.Logger: ("_cache",),
     PurePath: slots_of(PurePath),
+}
+# The modules whose iterators hold nothing but other objects and a position, unlike a file.
+_OF_ITERATORS = ("builtins", "itertools", "collections", "_collections")
+# How to read the state of a queue or a lock.
+_STATE_OF: dict[type, Callable[[Any], Any]] = {
+    queue.Queue: lambda waiting: list(waiting.queue),
+    queue.SimpleQueue: methodcaller("qsize"),
+    type(threading.Lock()): methodcaller("locked"),
+    type(threading.RLock()): methodcaller("_is_owned"),
+    threading.Event: methodcaller("is_set"),
+    threading.Semaphore: attrgetter("_value"),
+    asyncio.Queue: lambda waiting: list(waiting._queue),
+    asyncio.Lock: methodcaller("locked"),
+    asyncio.Event: methodcaller("is_set"),
+    asyncio.Semaphore: attrgetter("_value"),
 }
 
 
@@ -136,7 +159,7 @@ def _opened(value: Any, ownership: Ownership) -> tuple[Any, list[Any]]:
     kind = type(value)
     if kind in CODE or isinstance(value, type):
         return users_code(value, ownership) or kind, []
-    if kind in (count, cycle):
+    if kind is count:
         return repr(value), []
     if hasattr(kind, "getstate"):  # as `random.Random` has
         return hash(value.getstate()), []
@@ -169,13 +192,61 @@ def parts_of(value: Any, ownership: Ownership) -> list[Any] | None:
         return [PurePath.__str__(value), *_fields(value, kind)]
     if kind in _PLAIN_HOLDERS or is_followed(kind.__module__, ownership):
         return _fields(value, kind)
-    is_iterator = kind.__module__ == "builtins" and hasattr(kind, "__length_hint__")
-    return [value.__length_hint__()] if is_iterator else None
+    return _in_iterator(value) if is_iterator(kind) else None
+
+
+def is_iterator(kind: type) -> bool:
+    """Return whether `kind` is a generator or an iterator of Python, such as `zip` or `cycle`."""
+    return kind.__module__ in _OF_ITERATORS and "__next__" in vars(kind)
+
+
+def _in_iterator(iterator: Any) -> list[Any]:
+    if hasattr(iterator, "__length_hint__"):
+        with suppress(TypeError):  # It is an endless `repeat`.
+            return [iterator.__length_hint__()]
+    if type(iterator) not in (cycle, islice):
+        return gc.get_referents(iterator)
+    if sys.version_info >= (3, 14):
+        return [recipe_of(iterator)]
+    with warnings.catch_warnings(action="ignore"):  # Pickling them is deprecated.
+        return [iterator.__reduce__()]
+
+
+def _in_generator(generator: Any) -> list[Any]:
+    frame = generator.gi_frame
+    if frame is None:
+        return []
+    # Its loops keep their iterators on the stack.
+    iterators = [held for held in gc.get_referents(generator) if is_iterator(type(held))]
+    return [frame.f_lasti, dict(frame.f_locals), *iterators]
+
+
+def state_reader_of(value: object) -> Callable[[], Any] | None:
+    """Return a function that reads the state of `value`, if that is a queue or a lock."""
+    for base in type(value).__mro__:
+        if base in _STATE_OF:
+            return partial(_STATE_OF[base], value)
+    return None
+
+
+def objects_in(root: object, ownership: Ownership) -> Iterator[tuple[Any, list[Any] | None]]:
+    """Yield `root` and each object in it, with its `parts_of`, but neither atoms nor code."""
+    pending = [root]
+    seen: set[int] = set()
+    for value in pending:
+        kind = type(value)
+        if kind in ATOMS or kind in CODE or issubclass(kind, type) or id(value) in seen:
+            continue
+        seen.add(id(value))
+        parts = parts_of(value, ownership)
+        yield value, parts
+        if parts and not is_iterator(kind):  # Its parts are made for the occasion.
+            pending += parts
 
 
 _PARTS_OF: dict[type, Callable[[Any], list[Any]]] = {
     ContextVar: lambda variable: [variable.get(None)],
-    GeneratorType: lambda running: [running.gi_frame and dict(running.gi_frame.f_locals)],
+    GeneratorType: _in_generator,
     partial: lambda call: [call.func, call.args, call.keywords],
     MethodType: lambda method: [method.__self__, method.__func__],
     BuiltinFunctionType: lambda method: [method.__self__],

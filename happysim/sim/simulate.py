@@ -14,6 +14,7 @@ from happysim.sim.simulated_strategy import check_durations
 from happysim.sim.simulation import Simulation
 from happysim.sim.single_run import Knobs, run_once, start_of
 from happysim.spec.declarations.call_sites import caller_of, warn_if_dropped
+from happysim.spec.determinism.hidden_state import rejecting_changes
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario, scenario_of
 from happysim.worlds.world import World
@@ -51,11 +52,16 @@ def simulate(
     Raises:
         ScenarioError: Before the run starts, if a duration is invalid or a fault names an unknown
             node.
+        DeterminismError: After the run, if a handler has changed state outside its node's fields.
     """
     check_durations(until, calm)
-    _, world = start_of(scenario_of(scenario), 0)
+    scenario = scenario_of(scenario)
+    _, world = start_of(scenario, 0)
     knobs = Knobs(seed, until, plans_of(faults, until), calm)
-    simulation, broken = run_once(world, properties, knobs, trace=trace, may_be_cut=False)
+    with rejecting_changes(scenario, world.tables):
+        simulation, broken = run_once(
+            world, properties, knobs, trace=trace, may_be_cut=False, observes_code=True
+        )
     simulation.broken = broken[0] if broken else None
     if broken:
         text = f"{broken[0][0].name} is violated, but the run is dropped; test its `broken`"

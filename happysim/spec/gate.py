@@ -119,6 +119,8 @@ def objection_to(covered: Covered) -> str:
         return HANDLER_RAISED
     if gap := covered.tables.gap or covered.tables.crash_gap or _untried_faults(covered):
         return gap
+    if (hidden := covered.tables.hidden_state) is not None and hidden.gap:
+        return hidden.gap
     if not covered.has_start:
         return NO_START
     return ""

@@ -172,12 +172,16 @@ class FieldCache:
         Return None if the result cannot be cached.
         """
         self.state, self.reads, self.is_void = state.fields, {}, False
+        kept = len(self._process.later_runs)
         try:
             result = call(state, of)
         except HappysimError as error:
             self._process.is_suspect |= isinstance(error, DeterminismError)
+            self.is_void = True
+        if self.is_void:
+            del self._process.later_runs[kept:]  # Their outcomes may lack a write.
             return None
-        return None if self.is_void else result
+        return result
 
     def _freeze(self, node: Any, *_: object) -> tuple[Frozen, ...]:
         """Freeze the fields of `node`, with `UNTOUCHED` for each that was neither read nor set."""

@@ -10,6 +10,7 @@ from happysim.errors import HappysimError
 from happysim.model.actions import action_name
 from happysim.model.node import Node
 from happysim.step.local_step import Event, NodeState
+from happysim.step.node_setup import KeptRuns
 from happysim.step.process import NodeProcess
 from happysim.step.tracked_node import TrackedField, can_track, fields_of, tracked_class
 
@@ -19,6 +20,8 @@ class HandlerReads(NodeProcess):
 
     def __init__(self, process: NodeProcess) -> None:
         vars(self).update(vars(process))
+        self.later_runs = KeptRuns(room=0)
+        self.guard_runs = KeptRuns(room=0)
         self.state: tuple[Any, ...] = ()
         self._indexes = {name: index for index, name in enumerate(self.kind.happysim_fields)}
         self.begin()

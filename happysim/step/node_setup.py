@@ -46,6 +46,18 @@ class FirstRun(NamedTuple):
     outcome: Outcome
 
 
+class KeptRuns(list[_T]):
+    """Runs to repeat if suspect state has changed. There is `room` for so many in all."""
+
+    def __init__(self, room: int = 1000) -> None:
+        super().__init__()
+        self.room = room
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle as empty, because another process has its own state."""
+        return KeptRuns, (self.room,)
+
+
 @dataclass
 class NodeSetup(SiteOwner):
     """The settings of one node's `NodeProcess`, with its sandboxes and its counts of calls.
@@ -88,6 +100,9 @@ class NodeSetup(SiteOwner):
         self._actions_taken: set[str] = set()
         # The first runs of each handler, which `confirm_first_runs` repeats.
         self.first_runs: list[FirstRun] = []
+        # More runs, and the steps that guards have enabled, for `kept_calls`.
+        self.later_runs: KeptRuns[FirstRun] = KeptRuns()
+        self.guard_runs: KeptRuns[tuple[NodeState, str, tuple[str, ...]]] = KeptRuns()
         # Whether every run is checked for determinism, because a difference has been seen.
         self.is_suspect = False
         self._sandboxes: dict[str, HandlerSandbox] = {}

@@ -17,7 +17,7 @@ This module knows nothing of worlds: `Tables` numbers and caches its results.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import partial
 from operator import attrgetter
 from typing import Any
@@ -85,13 +85,16 @@ class NodeProcess(NodeFaults):
             return []
         events = [Event("fire", timer) for timer in state.timers]
         for action in actions.values():
-            for step in enabled_steps(self, action, state):
+            for step in self.steps_of(state, action):
                 events.append(Event("act", step))
         return events
 
     def steps_of(self, state: NodeState, action: Action) -> list[str]:
         """Return the text of each step of `action` that its guard allows in `state`."""
-        return list(enabled_steps(self, action, state))
+        steps = enabled_steps(self, action, state)
+        if len(self.guard_runs) < self.guard_runs.room:
+            self.guard_runs.append((state, action.name, steps))
+        return list(steps)
 
     # -- taking a step ---------------------------------------------------------------------------
 
@@ -210,6 +213,8 @@ class NodeProcess(NodeFaults):
                 self.first_runs.append(
                     FirstRun(state, event, name, picks, _whole(run.outcome, state))
                 )
+        if len(self.later_runs) < self.later_runs.room and self._calls[name] > CHECKED_FIRST:
+            self.later_runs.append(FirstRun(state, event, name, picks, run.outcome))
         if event.kind == "act" and run.outcome is not DISABLED:
             self._actions_taken.add(name)  # A verdict warns of actions that were never taken.
         return run
@@ -219,14 +224,28 @@ class NodeProcess(NodeFaults):
 
         Later steps have then changed state that cannot be inspected, such as that in `suspect`.
         """
-        for state, event, name, picks, outcome in self.first_runs:
-            again = self._run_once(state, event, name, picks).outcome
-            if again != outcome and not are_equal_but_for_copying(outcome, again):
-                raise DeterminismError(
-                    f"{self._where(name)} gave another result after other steps had run, so it "
-                    f"depends on state outside its fields, probably in {suspect}. The search "
-                    "cannot save or restore that state; keep it in a field or in an adopted object"
-                )
+        for run in self.first_runs:
+            self._confirm_run(run, suspect)
+
+    def kept_calls(self, suspect: str) -> list[Callable[[], None]]:
+        """Return a function for each kept run of a handler or guard, which confirms it likewise."""
+        runs = [*self.first_runs, *self.later_runs]
+        return [
+            *(partial(self._confirm_run, run, suspect) for run in runs),
+            *(partial(self._confirm_guard, *run, suspect) for run in self.guard_runs),
+        ]
+
+    def _confirm_run(self, run: FirstRun, suspect: str) -> None:
+        again = self._run_once(run.state, run.event, run.name, run.picks).outcome
+        outcome = _whole(run.outcome, run.state)
+        if again != outcome and not are_equal_but_for_copying(outcome, again):
+            raise _outside_state_error(self._where(run.name), suspect)
+
+    def _confirm_guard(
+        self, state: NodeState, name: str, steps: tuple[str, ...], suspect: str
+    ) -> None:
+        if enabled_steps(self, self.kind.happysim_handlers.actions[name], state) != steps:
+            raise _outside_state_error(f"the guard of {self._where(name)}", suspect)
 
     def _run_once(self, state: NodeState, event: Event, name: str, picks: Picks) -> HandlerResult:
         """Thaw the node from `state`, call its handler `name` for `event`, and freeze it again.
@@ -242,6 +261,14 @@ class NodeProcess(NodeFaults):
         if self._compares_variables:
             self.site.assumed.update(sharing_doubts(node))
         return result_of(self, fields, host, state, event, name)
+
+
+def _outside_state_error(where: str, suspect: str) -> DeterminismError:
+    return DeterminismError(
+        f"{where} gave another result after other steps had run, so it depends on state outside "
+        f"its fields, probably in {suspect}. The search cannot save or restore that state; keep it "
+        "in a field or in an adopted object"
+    )
 
 
 def _whole(outcome: Outcome, before: NodeState) -> Outcome:

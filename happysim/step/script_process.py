@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from typing import NamedTuple
 
 from happysim.content.describe import describe
@@ -39,8 +40,10 @@ from happysim.model.tcp.notices import is_notice
 from happysim.sandbox.determinism import run_shifted
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
+from happysim.sandbox.ownership import Ownership
 from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
+from happysim.sandbox.suspect_state import SuspectState, texts_of
 from happysim.step.local_step import (
     ADVICE,
     Event,
@@ -56,6 +59,8 @@ _TIMED_OUT = freeze(TimedOut())
 _INVOKE, _CHOOSE = Event("invoke"), Event("act", CHOOSE)
 # How many steps of a script are repeated at the end of a search.
 _CONFIRMED_STEPS = 8
+# If its globals have changed, so many are repeated with each version of those.
+_KEPT_STEPS = 200
 
 
 class Step(NamedTuple):
@@ -106,6 +111,8 @@ class ScriptProcess:
         self._latest: dict[bool, tuple[tuple[Frozen, ...], LiveScript]] = {}
         # The responses before each of the steps that `confirm_first_steps` repeats.
         self._first_steps: dict[tuple[Frozen, ...], None] = {}
+        # The globals and closure variables that it names, once a search has begun.
+        self._globals: SuspectState | None = None
         self._sandbox = RejectingSandbox(f"script {self.name}", self.site.allows)
 
     @property
@@ -118,8 +125,10 @@ class ScriptProcess:
     def events(self, state: ScriptState) -> Iterable[Event]:
         """Return the enabled events: the next request, choices, a wake-up, or a timeout."""
         step = self._checked_step(state.answers)
-        if len(self._first_steps) < _CONFIRMED_STEPS:
+        if len(self._first_steps) < _KEPT_STEPS:
             self._first_steps[state.answers] = None
+            if self._globals is not None:
+                self._globals.note_version()
         if state.waiting:
             timed = isinstance(step.asked, Request) and step.asked.timeout_ns is not None
             return [Event("fire", "timeout")] if timed else []
@@ -129,17 +138,48 @@ class ScriptProcess:
             return [*dict.fromkeys(each.event for each in self._branches(state.answers))]
         return [] if step.asked is None else [_INVOKE]
 
+    def watch_globals(self, ownership: Ownership) -> None:
+        """Record the variables that the script names, for `confirm_first_steps`."""
+        if self._globals is None:
+            self._globals = SuspectState.named_by([self.script.function], ownership)
+
     def confirm_first_steps(self) -> None:
         """Repeat the script's first steps, and raise `DeterminismError` if one differs now."""
-        for answers in self._first_steps:
+        steps = list(self._first_steps)
+        if self._globals is not None and (places := self._globals.changed_places()):
+            suspect = f"probably in {texts_of(places)}"
+            self._globals.repeat([partial(self._confirm_step, each, suspect) for each in steps])
+        for answers in steps[:_CONFIRMED_STEPS]:
             try:
                 self._checked_step(answers)
             except DeterminismError as error:
-                raise DeterminismError(
-                    f"script {self.name} made another request after other steps had run, so it "
-                    "depends on state outside the script, such as a global. The search cannot "
-                    "save or restore that state; keep it in a node, and call that"
-                ) from error
+                raise self._outside_state_error("such as a global") from error
+
+    def _confirm_step(self, answers: tuple[Frozen, ...], suspect: str) -> None:
+        """Run the script from its start up to `answers`, and compare its next request."""
+        self._close_second_run()
+        try:
+            again = self._replay(answers, is_again=True)
+        except HappysimError:
+            raise
+        except Exception as error:
+            raise self._outside_state_error(suspect) from error
+        finally:
+            self._close_second_run()
+        if self._content(again) != self._content(self._step(answers)):
+            raise self._outside_state_error(suspect)
+
+    def _close_second_run(self) -> None:
+        _, live = self._latest.pop(True, ((), None))
+        if live is not None:
+            live.close()
+
+    def _outside_state_error(self, suspect: str) -> DeterminismError:
+        return DeterminismError(
+            f"script {self.name} made another request after other steps had run, so it depends on "
+            f"state outside the script, {suspect}. The search cannot save or restore that state; "
+            "keep it in a node, and call that"
+        )
 
     def may_retry(self, state: ScriptState) -> bool:
         """Return whether the last call in `state` has failed, and the next one may repeat it."""

@@ -116,7 +116,8 @@ ORDERS = {
         "watchdog",
         "logged_imports outside_reads rejecting_sandbox virtual_system",
         "value_summaries",
-        "named_places",
+        "named_places tripwire",
+        "suspect_state",
         "hidden_state type_calls signals",
     ],
     "programs": [

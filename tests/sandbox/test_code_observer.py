@@ -417,7 +417,7 @@ def library(pytester):
 
 def test_a_step_that_depends_on_the_state_of_a_library_is_rejected(library, planted):
     prop = planted(Way("import leases", "leases.claim(self.name)"))
-    with pytest.raises(DeterminismError, match="probably in the package `leases`"):
+    with pytest.raises(DeterminismError, match="probably in the global `HOLDERS` of leases"):
         check(prop)
 
 

@@ -276,20 +276,7 @@ def test_a_change_between_two_searches_is_not_hidden_state() -> None:
         assert check(prop).holds
 
 
-def test_known_limit_state_in_a_function_of_c_is_not_found() -> None:
-    class Uses(Node):
-        late: bool = False
-
-        @on(Go)
-        def go(self, host: Host, sender: str, message: Go) -> None:
-            self.late = self.late or next(pairs)[0] > 90
-
-    pairs = zip(range(99), range(99), strict=True)
-    prop = always(lambda: World.of(Uses("a"), Sender("s")))(lambda world: True)
-    assert check(prop).holds
-
-
-def test_known_limit_state_that_is_restored_is_not_found() -> None:
+def test_a_change_that_the_same_call_undoes_is_no_state() -> None:
     class PutsBack(Node):
         late: bool = False
 

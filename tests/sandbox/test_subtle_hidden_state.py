@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import queue
 import threading
 
 import pytest
@@ -82,21 +81,6 @@ def test_a_function_may_be_loaded_lazily():
         loaded = lead
 
     assert check_with(load, follow).holds
-
-
-@pytest.mark.parametrize(
-    ("make", "write", "read"),
-    [
-        (queue.Queue, lambda shared: shared.put(1), lambda shared: shared.qsize()),
-        (queue.SimpleQueue, lambda shared: shared.put(1), lambda shared: shared.qsize()),
-        (threading.Event, lambda shared: shared.set(), lambda shared: shared.is_set()),
-        (threading.Lock, lambda shared: shared.acquire(False), lambda shared: shared.locked()),
-    ],
-)
-def test_a_shared_queue_event_or_lock_that_changes_a_step_is_an_error(make, write, read):
-    shared = make()
-    with pytest.raises(DeterminismError, match="state outside its fields"):
-        check_with(lambda step: write(shared), lambda: read(shared))
 
 
 def test_a_lock_that_each_step_releases_is_no_state():

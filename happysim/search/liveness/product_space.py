@@ -115,8 +115,10 @@ class ProductSpace:
         self.rule = ContinuationRule(tables, parts_of(within)[1])
         # A step that cannot happen must not keep a fair run from stopping or from repeating.
         self._omits_steps = is_fair and self.rule.assumption is not None
-        self.good = MemoizedProperty(prop.name, partial(prop.ask, prop.function))
-        self.asks = MemoizedProperty(f"{prop.name} (when)", partial(prop.ask, self._when))
+        self.good = MemoizedProperty(prop.name, partial(prop.ask, prop.function), prop.function)
+        self.asks = MemoizedProperty(
+            f"{prop.name} (when)", partial(prop.ask, self._when), self._when
+        )
         # The flags of all states so far, as evidence that the property had something to check.
         self.seen_marks = 0
         self.oldest_wait: MemoizedProperty | None = None

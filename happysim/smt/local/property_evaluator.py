@@ -53,7 +53,7 @@ class PropertyEvaluator:
         name = getattr(function, "__name__", "")
         owner = getattr(function, "__self__", None)
         name = getattr(owner, "name", name)
-        self._again = StatelessnessCheck(name, function)
+        self._again = StatelessnessCheck(name, function, getattr(owner, "function", None))
 
     def world(self, states: Sequence[int]) -> World:
         """Build a `World` from local `states`, with empty inboxes and no history."""

@@ -7,6 +7,7 @@ and in several processes.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from types import FunctionType
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -15,6 +16,7 @@ from happysim.content.freeze import Frozen
 from happysim.content.snapshots.snapshot import classes_in
 from happysim.errors import DeterminismError
 from happysim.model.node import Node
+from happysim.model.note import doubt, unexplored
 from happysim.model.program_node import is_program
 from happysim.sandbox.hidden_state import Change, HiddenState, hidden_state_error
 from happysim.sandbox.older_threads import (
@@ -25,6 +27,8 @@ from happysim.sandbox.older_threads import (
 )
 from happysim.sandbox.open_files import guard_in_memory_databases, reject_unguarded
 from happysim.sandbox.ownership import Ownership
+from happysim.sandbox.place_names import ONE_PLACE
+from happysim.sandbox.suspect_state import texts_of
 from happysim.spec.determinism.first_starts import change_by_starts
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
@@ -78,6 +82,43 @@ def record_hidden_state(
     if tables.hidden_state is not None:
         for process in _versions_of_nodes(tables):
             process.site.observer = tables.hidden_state.observer_of(process.kind)
+        for script in _scripts_of(tables):
+            script.watch_globals(tables.hidden_state.ownership)
+
+
+@contextmanager
+def rejecting_changes(scenario: Scenario, tables: Tables) -> Iterator[None]:
+    """Raise `DeterminismError` if the block, a run in `tables`, changes hidden state.
+
+    The snapshot ends with the block, so its caller may change a global before the next run.
+    """
+    if "state" in tables.allows:
+        yield
+        return
+    hidden = _snapshot_of(scenario, tables)
+    sites = [(process.site, process.site.observer) for process in _versions_of_nodes(tables)]
+    for process in _versions_of_nodes(tables):
+        process.site.observer = hidden.observer_of(process.kind)
+    try:
+        yield
+    finally:
+        for site, observer in sites:
+            site.observer = observer
+    if change := hidden.changed():
+        raise hidden_state_error(change)
+
+
+def _snapshot_of(scenario: Scenario, tables: Tables) -> HiddenState:
+    """Return a snapshot for the nodes of `tables`, without the objects that threads hold."""
+    ownership = ownership_of(scenario, tables, ())
+    threads = older_threads(ownership)
+    held = {address for thread in threads for address in thread.footprint.held}
+    kinds = [process.kind for process in _versions_of_nodes(tables)]
+    return HiddenState(dict.fromkeys(kinds), ownership, tables.allows, held)
+
+
+def _scripts_of(tables: Tables) -> list[ScriptProcess]:
+    return [process for process in tables.processes if isinstance(process, ScriptProcess)]
 
 
 def _versions_of_nodes(tables: Tables) -> Iterator[NodeProcess]:
@@ -141,12 +182,36 @@ def check_unwatched_state(tables: Tables) -> None:
     hidden = tables.hidden_state
     if hidden is None:
         return
-    if suspects := hidden.unwatched.union(hidden.replaced_code()):
+    _check_suspects(tables, hidden)
+    if hidden.unwatched:
         for node in _versions_of_nodes(tables):
-            node.confirm_first_runs(" or ".join(sorted(suspects)))
-    for process in tables.processes:
-        if isinstance(process, ScriptProcess):
-            process.confirm_first_steps()
+            node.confirm_first_runs(" or ".join(sorted(hidden.unwatched)))
+    for script in _scripts_of(tables):
+        script.confirm_first_steps()
+
+
+def _check_suspects(tables: Tables, hidden: HiddenState) -> None:
+    """Repeat the steps with each version of the suspect state, if that has changed.
+
+    State that goes on changing is not a cache, and a longer run may depend on it. In an object
+    that the user's code names, that is a doubt. In a library's own globals, which may well be
+    statistics, it only prevents a proof.
+    """
+    places = hidden.suspects.changed_places()
+    if not places:
+        return
+    nodes = list(_versions_of_nodes(tables))
+    calls = [call for node in nodes for call in node.kept_calls(texts_of(places))]
+    hidden.suspects.repeat(calls)
+    for place in hidden.suspects.growing_places(calls):
+        word = f"{ONE_PLACE}{hidden.name_of(place)}"
+        text = f"handlers keep changing {place.text}, which the search does not save or restore"
+        if place in hidden.library_places:
+            advice = f'if no behaviour depends on it, write World.of(..., allows=["{word}"])'
+            hidden.gap = hidden.gap or f"{text}; {advice}"
+        else:
+            answer = "keep it in a field, or adopt it"
+            nodes[0].site.assumed.add(doubt(unexplored(text), answer, waiver=word))
 
 
 def guard_each_step(scenario: Scenario, properties: Sequence[Property]) -> bool:

@@ -110,16 +110,21 @@ class _Log:
 
 
 class MemoizedProperty:
-    """A function of one or two worlds, run once for each combination of what it reads."""
+    """A function of one or two worlds, run once for each combination of what it reads.
 
-    def __init__(self, name: str, judge: Callable[..., str | None]) -> None:
+    `function` is the user's function that `judge` calls, if there is one.
+    """
+
+    def __init__(
+        self, name: str, judge: Callable[..., str | None], function: object = None
+    ) -> None:
         self.name, self.judge = name, judge
         self.root: _InnerNode | Evaluation | None = None
         # One shared passing result for each raw sequence of reads.
         self._passes: dict[tuple[tuple[Any, ...], ...], Evaluation] = {}
         self._reads: dict[_Keys, list[_Read]] = {}
         self.evaluations = 0
-        self.again = StatelessnessCheck(name, judge)
+        self.again = StatelessnessCheck(name, judge, function)
 
     @classmethod
     def of(cls, prop: Property) -> MemoizedProperty:
@@ -127,7 +132,7 @@ class MemoizedProperty:
         # `functools.wraps` copies the parts to a wrapper, which may return something else.
         if parts and cls is MemoizedProperty and not hasattr(prop.function, "__wrapped__"):
             return _Together(prop, parts)
-        return cls(prop.name, prop.judge)
+        return cls(prop.name, prop.judge, prop.function)
 
     def check_stateless(self) -> None:
         """Repeat some earlier calls. Raises `PropertyError` if a result differs."""

@@ -2,15 +2,19 @@
 
 A search calls a property once for each combination of the values that it reads, in an arbitrary
 order, so the results of a stateful property are meaningless. To detect one, a few earlier calls are
-repeated. Their number is logarithmic, so the cost is negligible. State that never changes a result
-is not detected.
+repeated. Their number is logarithmic, so the cost is negligible. If a variable that the property
+names has changed, many more are repeated, with several versions of that variable. State that never
+changes a result, such as a count of calls, is allowed.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
+from happysim.sandbox.ownership import Ownership
+from happysim.sandbox.suspect_state import SuspectState, texts_of
 from happysim.spec.property import PropertyError
 from happysim.worlds.world import World
 
@@ -20,15 +24,24 @@ STATELESS = (
 )
 
 _TIMES = 8
+# So many calls are kept, to be repeated with each version of a variable.
+_KEPT_CALLS = 256
+# A version is recorded after each of the first calls.
+_CALLS_WITH_VERSION = 16
 
 
 class StatelessnessCheck:
-    """Records some calls of a property with their results, and repeats them later."""
+    """Records some calls of a property with their results, and repeats them later.
 
-    def __init__(self, name: str, judge: Callable[..., str | None]) -> None:
+    `judge` evaluates the property, by calling the user's `function`.
+    """
+
+    def __init__(self, name: str, judge: Callable[..., str | None], function: object) -> None:
         self.name, self.judge, self.ended = name, judge, EndedLog(name)
         self._count = 0
         self._recorded: list[tuple[Sequence[World], bool]] = []
+        self._kept: list[tuple[Sequence[World], bool]] = []
+        self._variables = SuspectState.named_by([function], Ownership.of(function))
 
     def note(self, worlds: Sequence[World], passed: bool) -> None:
         """Count a call of the property on `worlds`. Record the 1st, 2nd, 4th, 8th and so on.
@@ -36,6 +49,11 @@ class StatelessnessCheck:
         Each time, the calls recorded before are repeated, and must give the same result.
         """
         self._count += 1
+        # A program has its own globals, which only its scheduler may put back.
+        if self._count <= _KEPT_CALLS and not worlds[0].tables.has_programs:
+            self._kept.append((worlds, passed))
+            if self._count <= _CALLS_WITH_VERSION:
+                self._variables.note_version()
         if self._count & (self._count - 1) == 0:
             self.ask()
             self._recorded.append((worlds, passed))
@@ -43,6 +61,9 @@ class StatelessnessCheck:
     def ask_at_end(self) -> None:
         """Repeat the property's recorded calls, the first several times, to expose a counter."""
         self.ask(*self._recorded[:1] * _TIMES)
+        if self._kept and (places := self._variables.changed_places()):
+            cause = f", so it depends on {texts_of(places)}"
+            self._variables.repeat([partial(self._repeat, *call, cause) for call in self._kept])
 
     def ask(self, *more: tuple[Sequence[World], bool]) -> None:
         """Repeat the property's recorded calls, and the (worlds, passed) pairs in `more`.
@@ -50,18 +71,22 @@ class StatelessnessCheck:
         Raises `PropertyError` if a result differs.
         """
         for worlds, had_passed in (*self._recorded, *more):
-            watched = [world.watched([]) for world in worlds]
-            passed = self.judge(*watched) is None
-            for world in watched:
-                world.end_watch(self.ended)
-            if passed != had_passed:
-                raise self.contradiction(had_passed)
+            self._repeat(worlds, had_passed)
 
-    def contradiction(self, had_passed: bool) -> PropertyError:
+    def _repeat(self, worlds: Sequence[World], had_passed: bool, cause: str = "") -> None:
+        watched = [world.watched([]) for world in worlds]
+        passed = self.judge(*watched) is None
+        for world in watched:
+            world.end_watch(self.ended)
+        if passed != had_passed:
+            raise self.contradiction(had_passed, cause)
+
+    def contradiction(self, had_passed: bool, cause: str = "") -> PropertyError:
         """Return the error for a result that differs from the earlier one in the same state."""
         said = [("failed", "passed")[each] for each in (had_passed, not had_passed)]
         return PropertyError(
-            f"property {self.name} {said[0]} and later {said[1]} in the same state; {STATELESS}"
+            f"property {self.name} {said[0]} and later {said[1]} in the same state{cause}; "
+            f"{STATELESS}"
         )
 
 

@@ -89,6 +89,8 @@ class CountingNode(NodeProcess):
         self._real_notes = self.site.assumed
         self.site.assumed = set(self._real_notes)
         super().__post_init__()
+        self.later_runs.room = 0  # Its runs cannot be repeated without their forks.
+        self.guard_runs.room = 0
         self.forks = 0
         self.runs = 0
         self.comparisons = 0
@@ -250,6 +252,7 @@ class DrawnClockNode(NodeProcess):
 
     def __post_init__(self) -> None:
         super().__post_init__()
+        self.later_runs.room = 0  # Its runs cannot be repeated without their times.
         self._random = Random(1, self.name)
         self._now = 0
 

@@ -1,0 +1,297 @@
+"""State whose change is not an error by itself, because it may be only a cache or a log.
+
+That is the state of libraries, replaced functions, and the globals of scripts and properties. If it
+has changed, the calls of a search are repeated with each of several *versions* of it: the first,
+the last, and some between. A call that then has another result depends on that state.
+"""
+
+from __future__ import annotations
+
+from builtins import id  # A check for determinism replaces the builtin.
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from operator import is_
+from typing import Any, NamedTuple
+
+from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c
+from happysim.sandbox.named_places import AttributeNames, MutatedResults, Walk
+from happysim.sandbox.older_threads import older_threads
+from happysim.sandbox.ownership import Owner, Ownership
+from happysim.sandbox.place_names import Place
+from happysim.sandbox.rejecting_sandbox import is_free_module
+from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_contents
+from happysim.sandbox.value_summaries import (
+    CODE,
+    PARTS_MAX,
+    is_iterator,
+    parts_of,
+    state_reader_of,
+    summary_of,
+)
+
+# How the names of happysim's own modules begin.
+SHIPPED = "happysim."
+# The objects of these packages only record what happens, or they hold a whole session.
+_RECORDERS = frozenset(
+    {"opentelemetry", "prometheus_client", "unittest", "_pytest", "pluggy", "hypothesis"}
+    | {"threading", "concurrent", "asyncio", "multiprocessing", "os", "typing"}
+)
+# A version with more objects is incomplete, so it cannot be put back.
+_OBJECTS_MAX = 5 * PARTS_MAX
+# The versions between the first and the last are recorded only for this much state.
+_SMALL_ITEMS_MAX = PARTS_MAX
+_VERSIONS_MAX = 8
+# The items that may be put back for the repeated calls with one version, about 0.1 s of work.
+_RESTORED_ITEMS_MAX = 2_000_000
+# The newest protocol under which buffers give their data as plain bytes.
+_PICKLE_PROTOCOL = 4
+_Look = Callable[[], Any]
+
+
+class _Part(NamedTuple):
+    """A variable or an object in `place`: its `contents`, and how to `read` and `restore` them.
+
+    `restore` is None if that is impossible, as for an iterator.
+    """
+
+    place: Place
+    read: Callable[[], list[Any]]
+    contents: list[Any]
+    restore: Undo | None
+
+    def has_changed(self) -> bool:
+        present = self.read()
+        if len(present) != len(self.contents):
+            return True
+        if self.restore is None:
+            return present != self.contents
+        return not all(map(is_, present, self.contents))
+
+
+class _Version:
+    """The contents of some variables and of all the objects in them, at one moment."""
+
+    def __init__(self, ownership: Ownership) -> None:
+        self.parts: list[_Part] = []
+        self.size = 0
+        self.is_complete = True
+        self._ownership = ownership
+        self._seen: dict[int, object] = {}
+
+    def add(self, place: Place, look: _Look) -> None:
+        if isinstance(look, AttributeNames):
+            restore = partial(_restore_methods, look.kind, _methods_of(look.kind))
+            self._add_part(place, lambda: [*_methods_of(look.kind).values()], restore)
+            return
+        if isinstance(look, Global | Attribute):
+            self._add_part(place, lambda: [look()], look.saved())
+        self.add_objects(place, [look()])
+
+    def add_objects(self, place: Place, roots: Iterable[object]) -> None:
+        pending = deque(roots)
+        while pending:
+            value = pending.popleft()
+            if type(value) in ATOMS or id(value) in self._seen or self._is_skipped(value):
+                continue
+            if len(self._seen) >= _OBJECTS_MAX:
+                self.is_complete = False
+                return
+            self._seen[id(value)] = value
+            pending += self._add_object(place, value)
+
+    def _is_skipped(self, value: object) -> bool:
+        kind = type(value)
+        if kind in CODE or issubclass(kind, type):
+            return True
+        return state_reader_of(value) is None and is_ignored(kind.__module__, self._ownership)
+
+    def _add_object(self, place: Place, value: Any) -> list[Any]:
+        """Add the contents of `value`, and return the objects among them."""
+        kind = type(value)
+        if read_state := state_reader_of(value):
+            self._add_part(place, lambda: [summary_of(read_state(), self._ownership)], None)
+            return []
+        if is_iterator(kind) or hasattr(kind, "getstate") or hasattr(kind, "tobytes"):
+            self._add_part(place, lambda: [summary_of(value, self._ownership)], None)
+            return []
+        if issubclass(kind, dict | list | set | deque):
+            self._add_part(place, partial(_items_in, value), saved_contents(value))
+            return _items_in(value)
+        if _may_change_in_c(kind) and _pickled_state(value) is not None:
+            self._add_part(
+                place, lambda: [summary_of(_pickled_state(value), self._ownership)], None
+            )
+        attributes = attributes_of(value)
+        if attributes:
+            self._add_part(place, partial(_attributes_in, value), saved_contents(value))
+        return [*attributes.values(), *(parts_of(value, self._ownership) or ())]
+
+    def _add_part(self, place: Place, read: Callable[[], list[Any]], restore: Undo | None) -> None:
+        part = _Part(place, read, read(), restore)
+        self.parts.append(part)
+        self.size += 10 + len(part.contents)  # A call takes as long as ten items.
+
+    def changed(self) -> list[_Part]:
+        return [part for part in self.parts if part.has_changed()]
+
+    def restore(self) -> None:
+        for part in self.changed():
+            if part.restore is not None:
+                with suppress(AttributeError, TypeError):  # An object rejects the assignment.
+                    part.restore()
+
+    def summary(self, place: Place) -> list[Any]:
+        """Return the contents of `place`, with only the class of each object."""
+        parts = [part for part in self.parts if part.place == place]
+        return [part.contents if part.restore is None else _marks(part.contents) for part in parts]
+
+
+class _Shipped:
+    """Contains the classes and functions of happysim's protocols, which have no state."""
+
+    def __contains__(self, code: object) -> bool:
+        return str(code.__module__).startswith(SHIPPED)
+
+
+class SuspectState:
+    """The versions of some variables, and of the objects that they hold."""
+
+    def __init__(self, ownership: Ownership) -> None:
+        self._ownership = ownership
+        self._variables: list[tuple[Place, _Look]] = []
+        self._first = _Version(ownership)
+        self._later: list[_Version] = []
+        self._changed: set[Place] = set()
+
+    @classmethod
+    def named_by(cls, roots: Sequence[object], ownership: Ownership) -> SuspectState:
+        """Return the state of the variables that the user's code in `roots` names."""
+        walk = Walk(ownership, _Shipped())
+        walk.follow(roots)
+        state = cls(ownership)
+        for place, look in walk.places.items():
+            if not isinstance(look, AttributeNames | MutatedResults) and type(look()) not in CODE:
+                state.add(place, look)
+        return state
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle as empty, because another process has its own variables."""
+        return SuspectState, (self._ownership,)
+
+    def add(self, place: Place, look: _Look) -> None:
+        """Record the variable `place`, which `look` reads."""
+        self._variables.append((place, look))
+        for version in (self._first, *self._later):
+            version.add(place, look)
+
+    def note_version(self) -> None:
+        """Record the present version, if it is new and that takes little time."""
+        latest = self._later[-1] if self._later else self._first
+        if len(self._later) >= _VERSIONS_MAX or latest.size > _SMALL_ITEMS_MAX:
+            return
+        if changed := latest.changed():
+            self._changed.update(part.place for part in changed)
+            self._later.append(self._present())
+
+    def changed_places(self) -> list[Place]:
+        """Return the variables that have had more than one version."""
+        return sorted(self._changed.union(part.place for part in self._first.changed()))
+
+    def _present(self) -> _Version:
+        version = _Version(self._ownership)
+        for place, look in self._variables:
+            version.add(place, look)
+        return version
+
+    def repeat(self, calls: Sequence[Callable[[], object]]) -> None:
+        """Make each of `calls` with each version, and then leave the state as it is now."""
+        if older_threads(self._ownership):  # Their writes would be lost.
+            return
+        with self._kept() as last:
+            for version in (last, self._first, *self._later):
+                if not version.is_complete:
+                    continue
+                for make_call in calls[: _RESTORED_ITEMS_MAX // (version.size + 1)]:
+                    version.restore()
+                    make_call()
+
+    def growing_places(self, calls: Sequence[Callable[[], object]]) -> list[Place]:
+        """Return the variables that go on changing if `calls` are repeated, unlike a cache."""
+        places = self.changed_places()
+        rounds = []
+        with self._kept():
+            for _ in range(2):
+                for make_call in calls:
+                    make_call()
+                rounds.append(self._present())
+        return [place for place in places if rounds[0].summary(place) != rounds[1].summary(place)]
+
+    @contextmanager
+    def _kept(self) -> Iterator[_Version]:
+        """Yield the present version, and put it back after the block."""
+        last = self._present()
+        # An object that is out of reach by now may have other owners.
+        others = _Version(self._ownership)
+        for version in (self._first, *self._later):
+            others.add_objects(Place("", "", ""), version._seen.values())
+        try:
+            yield last
+        finally:
+            others.restore()
+            last.restore()
+
+
+def is_ignored(module: object, ownership: Ownership) -> bool:
+    """Return whether no result depends on the objects of `module`, such as loggers and metrics."""
+    if is_free_module(module) or str(module).partition(".")[0] in _RECORDERS:
+        return True
+    return ownership.of_module(module) is Owner.ENGINE
+
+
+def texts_of(places: Collection[Place]) -> str:
+    """Return the descriptions of the first of `places`, for an error."""
+    return " or ".join(sorted({place.text for place in places})[:3])
+
+
+def _may_change_in_c(kind: type) -> bool:
+    """Return whether the objects of `kind` have data in C, and are not hashed by that data."""
+    hash_function: object = kind.__hash__
+    return hash_function in (None, object.__hash__) and base_in_c(kind) is not object
+
+
+def _pickled_state(value: Any) -> list[Any] | None:
+    """Return the data by which `pickle` would rebuild `value`, or None if it cannot."""
+    try:
+        _, *state = value.__reduce_ex__(_PICKLE_PROTOCOL)
+    except Exception:
+        return None
+    return [list(part) if isinstance(part, Iterator) else part for part in state]
+
+
+def _items_in(container: Any) -> list[Any]:
+    if isinstance(container, dict):
+        return [*dict.keys(container), *dict.values(container)]
+    return list(container)
+
+
+def _attributes_in(value: object) -> list[Any]:
+    return _items_in(attributes_of(value))
+
+
+def _marks(contents: list[Any]) -> list[Any]:
+    return [value if type(value) in ATOMS else type(value) for value in contents]
+
+
+def _methods_of(kind: type) -> dict[str, Any]:
+    members = vars(kind).items()
+    return {name: value for name, value in members if type(value) in CODE and name[:2] != "__"}
+
+
+def _restore_methods(kind: type, methods: dict[str, Any]) -> None:
+    for name in _methods_of(kind).keys() - methods.keys():
+        delattr(kind, name)
+    for name, method in methods.items():
+        if vars(kind).get(name) is not method:
+            setattr(kind, name, method)

@@ -1,0 +1,371 @@
+"""State in libraries, iterators, scripts and properties that a verdict depends on is found.
+
+The writer of each design acts first, or late and briefly, so the first steps do not show it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import importlib
+import io
+import ipaddress
+import itertools
+import logging
+import queue
+import re
+import string
+import sys
+import threading
+from unittest.mock import Mock
+
+import pytest
+
+from happysim import Node, Script, World, action, always, call, check, on, remote, simulate
+from happysim.errors import DeterminismError
+from happysim.spec.property import PropertyError
+
+LIBRARY = """
+class Breaker:
+    def __init__(self):
+        self.is_open = False
+        self.failures = 0
+
+    def fail(self):
+        self.failures += 1
+
+
+class Squares:
+    def __init__(self):
+        self.known = {}
+
+    def of(self, number):
+        return self.known.setdefault(number, number * number)
+
+
+OWNERS = {}
+
+
+def claim(name):
+    OWNERS[name] = True
+
+
+def is_claimed(name):
+    return name in OWNERS
+
+
+calls = 0
+
+
+def is_within_quota():
+    global calls
+    calls += 1
+    return calls < 1000
+"""
+
+
+@pytest.fixture
+def library(tmp_path, monkeypatch):
+    folder = tmp_path / "site-packages"
+    folder.mkdir()
+    (folder / "breakers.py").write_text(LIBRARY)
+    monkeypatch.syspath_prepend(folder)
+    yield importlib.import_module("breakers")
+    del sys.modules["breakers"]
+
+
+def check_with(write, read, *, steps=2, allows=(), guard=lambda: True):
+    """Check that a reader gets a true value, although it may run before or after a writer."""
+
+    class Writer(Node):
+        count: int = 0
+
+        @action(when=lambda self: self.count < steps)
+        def work(self, host):
+            self.count += 1
+            write(self.count)
+
+    class Reader(Node):
+        is_fine: bool = True
+
+        @action(when=lambda self: guard())
+        def look(self, host):
+            self.is_fine = bool(read())
+
+    def pair():
+        return World.of(Writer("a"), Reader("b"), allows=allows)
+
+    return check(always(pair)(lambda world: world["b"].is_fine))
+
+
+@pytest.mark.parametrize(
+    ("make", "write"),
+    [
+        (queue.Queue, lambda shared: shared.put(1)),
+        (queue.PriorityQueue, lambda shared: shared.put(1)),
+        (queue.SimpleQueue, lambda shared: shared.put(1)),
+        (asyncio.Queue, lambda shared: shared.put_nowait(1)),
+        (threading.Event, lambda shared: shared.set()),
+        (threading.Lock, lambda shared: shared.acquire(False)),
+        (threading.RLock, lambda shared: shared.acquire(False)),
+        (threading.Semaphore, lambda shared: shared.acquire(False)),
+        (lambda: {"a": queue.Queue()}, lambda shared: shared["a"].put(1)),
+        (lambda: itertools.cycle("ab"), next),
+        (lambda: itertools.chain(range(99), range(99)), next),
+        (lambda: itertools.islice(itertools.repeat(1), 99), next),
+        (lambda: zip(range(99), range(99), strict=True), next),
+        (lambda: map(str, itertools.count()), next),
+        (lambda: (1 for _ in [0] * 99), next),
+    ],
+)
+def test_a_changed_queue_lock_or_iterator_is_an_error(make, write):
+    shared = make()
+    with pytest.raises(DeterminismError, match=re.escape('allows=["state:shared"]')):
+        check_with(lambda step: write(shared), lambda: True)
+    assert check_with(lambda step: write(shared), lambda: True, allows=["state:shared"]).holds
+
+
+@pytest.mark.parametrize("size", [0, 5000])
+@pytest.mark.parametrize("start", [21, 33])
+def test_a_late_change_that_the_next_step_undoes_is_an_error(size, start):
+    table = dict.fromkeys(range(size + 1), True)
+
+    def write(step):
+        table[size] = step != start
+
+    with pytest.raises(DeterminismError, match="changes `table`"):
+        check_with(write, lambda: table[size], steps=40)
+
+
+def test_a_lock_that_a_late_step_takes_and_the_next_releases_is_an_error():
+    lock = threading.Lock()
+
+    def write(step):
+        if step == 33:
+            lock.acquire(False)
+        elif lock.locked():
+            lock.release()
+
+    with pytest.raises(DeterminismError, match="changes `lock`"):
+        check_with(write, lambda: not lock.locked(), steps=40)
+
+
+@pytest.mark.parametrize("typed", [False, True])
+@pytest.mark.parametrize("by_keyword", [False, True])
+def test_any_mutated_result_of_a_cache_is_an_error(typed, by_keyword):
+    @functools.lru_cache(typed=typed)
+    def voters(group, term):
+        return []
+
+    def write(step):
+        result = voters("a", term=step) if by_keyword else voters("a", step)
+        if step == 20:
+            result.append("a")
+
+    with pytest.raises(DeterminismError, match=r"the cache of `.*voters`"):
+        check_with(write, lambda: True, steps=20)
+
+
+def test_an_object_of_a_library_that_is_written_before_each_read_is_an_error(library):
+    breaker = library.Breaker()
+    with pytest.raises(DeterminismError, match="probably in `breaker`"):
+        check_with(lambda step: setattr(breaker, "is_open", True), lambda: breaker.is_open)
+
+
+def test_an_object_of_a_library_that_a_later_step_resets_is_an_error(library):
+    breaker = library.Breaker()
+
+    def write(step):
+        breaker.is_open = 3 < step < 12
+
+    with pytest.raises(DeterminismError, match="probably in `breaker`"):
+        check_with(write, lambda: not breaker.is_open, steps=12)
+
+
+def test_a_guard_that_reads_an_object_of_a_library_is_an_error(library):
+    breaker = library.Breaker()
+
+    def write(step):
+        breaker.is_open = True
+
+    with pytest.raises(DeterminismError, match=r"the guard of Reader.*probably in `breaker`"):
+        check_with(write, lambda: False, guard=lambda: breaker.is_open)
+
+
+def test_a_global_of_a_library_that_is_written_before_each_read_is_an_error(library):
+    with pytest.raises(DeterminismError, match="probably in the global `OWNERS` of breakers"):
+        check_with(lambda step: library.claim("a"), lambda: library.is_claimed("a"))
+
+
+def test_a_counter_in_an_object_of_a_library_is_a_doubt(library):
+    breaker = library.Breaker()
+    design = lambda step: breaker.fail(), lambda: breaker.failures < 1000
+    verdict = check_with(*design)
+    assert [note.waiver for note in verdict.doubts] == ["state:breaker"]
+    assert check_with(*design, allows=["state:breaker"]).holds
+
+
+def test_a_compiled_object_that_keeps_changing_is_a_doubt():
+    journal = io.BytesIO()
+    verdict = check_with(lambda step: journal.write(b"entry"), lambda: journal.tell() > 0)
+    assert [note.waiver for note in verdict.doubts] == ["state:journal"]
+
+
+def test_a_counter_in_the_globals_of_a_library_prevents_a_proof(library):
+    verdict = check_with(lambda step: None, library.is_within_quota)
+    assert not verdict.holds
+    assert not verdict.doubts
+    assert 'allows=["state:calls"]' in str(verdict)
+    assert check_with(lambda step: None, library.is_within_quota, allows=["state:calls"]).holds
+
+
+def test_a_method_that_is_replaced_before_each_call_is_an_error():
+    class Role:
+        leads = staticmethod(lambda: False)
+
+    def write(step):
+        Role.leads = staticmethod(lambda: True)
+
+    with pytest.raises(DeterminismError, match="probably in the attributes of Role"):
+        check_with(write, lambda: Role.leads())  # noqa: PLW0108 - it is looked up in each call
+
+
+def test_caches_logs_and_constants_keep_the_proof(library):
+    squares = library.Squares()
+    network = ipaddress.ip_network("10.0.0.0/8")
+    template = string.Template("$name")
+    pattern = re.compile("a+")
+    log = logging.getLogger(__name__)
+    metrics = Mock()
+    scratch = queue.Queue()
+
+    @functools.lru_cache(maxsize=4)
+    def peers(count, *, first):
+        return [*range(first, count)]
+
+    def write(step):
+        log.debug("step %s", step)
+        metrics.steps.increment()
+        scratch.put(peers(step, first=1))
+        assert len(scratch.get()) == step - 1
+        assert squares.of(step) == step * step
+
+    def read():
+        return network.num_addresses and pattern.match(template.substitute(name="a"))
+
+    assert check_with(write, read, steps=20).holds
+    assert len(squares.known) == 20
+
+
+def test_simulate_rejects_a_changed_global_but_none_that_changes_between_runs():
+    votes = {}
+    settings = {"vote": "a"}
+
+    class Voter(Node):
+        def on_start(self, host):
+            host.set_timer("vote", 1)
+
+        @on.timer("vote")
+        def vote(self, host):
+            votes.setdefault(self.name, settings["vote"])
+
+    with pytest.raises(DeterminismError, match=re.escape('allows=["state:votes"]')):
+        simulate(World.of(Voter("a")), until=2)
+    world = World.of(Voter("a"), allows=["state:votes"])
+    for vote in "bc":
+        votes.clear()
+        settings["vote"] = vote
+        assert simulate(world, until=2).broken is None
+        assert votes == {"a": vote}
+
+
+class Store(Node):
+    value: int = 0
+
+    @remote
+    def put(self, host, value):
+        self.value = value
+
+
+def check_scripts(*scripts):
+    def clients():
+        return World.of(Store("store"), *(Script(each.__name__, each) for each in scripts))
+
+    return check(always(clients)(lambda world: world["store"].value >= 0))
+
+
+def test_a_global_that_a_script_writes_before_each_read_is_an_error():
+    ready = set()
+
+    def first():
+        ready.add("first")
+        yield call("store", Store.put(1))
+
+    def second():
+        yield call("store", Store.put(1))
+        yield call("store", Store.put(1 if ready else -1))
+
+    with pytest.raises(DeterminismError, match=r"script second.*probably in `ready`"):
+        check_scripts(first, second)
+
+
+def test_a_global_that_a_script_reads_late_is_an_error():
+    done = set()
+
+    def first():
+        for _ in range(12):
+            yield call("store", Store.put(1))
+        yield call("store", Store.put(-1 if done else 1))
+
+    def second():
+        for _ in range(20):
+            yield call("store", Store.put(1))
+        done.add("second")
+
+    with pytest.raises(DeterminismError, match=r"script first.*probably in `done`"):
+        check_scripts(first, second)
+
+
+class Phases(Node):
+    phase: int = 0
+
+    @action(when=lambda self: self.phase < 6)
+    def advance(self, host):
+        self.phase += 1
+
+    @action(when=lambda self: self.phase == 5)
+    def fall_back(self, host):
+        self.phase = 2
+
+
+def phases():
+    return World.of(Phases("a"))
+
+
+def test_a_property_that_keeps_its_history_in_a_variable_is_an_error():
+    seen = {}
+
+    def never_from_five_to_two(world):
+        before = seen.get("a")
+        seen["a"] = world["a"].phase
+        return (before, seen["a"]) != (5, 2)
+
+    with pytest.raises(PropertyError, match="depends on `seen`"):
+        check(always(phases)(never_from_five_to_two))
+
+
+def test_a_property_may_count_its_calls_collect_states_and_cache():
+    calls = 0
+    states = []
+    known = {}
+
+    def collects(world):
+        nonlocal calls
+        calls += 1
+        phase = world["a"].phase
+        states.append(phase)
+        return known.setdefault(phase, phase < 7)
+
+    assert check(always(phases)(collects)).holds
+    assert set(states) == set(range(7))
+    assert calls == len(states) < 50
