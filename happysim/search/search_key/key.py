@@ -161,6 +161,23 @@ def _add_settings(walk: CodeWalk) -> None:
         walk.add("the decimal context", sys.modules["decimal"].getcontext())
     if "numpy" in walk.modules:
         walk.add("numpy's error handling", sys.modules["numpy"].geterr())
+        walk.add("numpy's print options", sys.modules["numpy"].get_printoptions())
+    if not walk.modules.isdisjoint(("attr", "attrs", "attr._make", "attr._config")):
+        walk.add("the validators of attrs", sys.modules["attr"].validators.get_disabled())
+    if "csv" in walk.modules:
+        walk.add("a dialect of csv", _dialects(sys.modules["csv"]))
+    if "locale" in walk.modules:
+        walk.add("the locale", sys.modules["locale"].setlocale(sys.modules["locale"].LC_ALL))
+
+
+def _dialects(csv: Any) -> list[object]:
+    """Return the name and the options of each registered dialect."""
+    found: list[object] = []
+    for name in sorted(csv.list_dialects()):
+        dialect = csv.get_dialect(name)
+        options = [getattr(dialect, option) for option in dir(dialect) if option[0] != "_"]
+        found.append((name, options))
+    return found
 
 
 def _add_files(walk: CodeWalk) -> tuple[str, ...]:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import csv
 import json
 import os
 import subprocess
 import sys
 import warnings
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -345,3 +347,30 @@ def test_code_that_reads_a_metric_has_no_key():
     key_of_design(design.format("add(1)"), 1)
     with pytest.raises(CannotKey, match="metric"):
         key_of_design(design.format("collect()"), 1)
+
+
+@contextmanager
+def dialect_with(delimiter):
+    csv.register_dialect("keyed", delimiter=delimiter)
+    try:
+        yield
+    finally:
+        csv.unregister_dialect("keyed")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("module", "name", "setting"),
+    [
+        ("attrs", "define", lambda attrs: attrs.validators.disabled()),
+        ("numpy", "sum", lambda numpy: numpy.printoptions(precision=2)),
+        ("csv", "reader", lambda _: dialect_with(";")),
+    ],
+)
+def test_a_setting_of_a_trusted_library_is_in_the_key(module, name, setting):
+    design = f"import {module}\ndef step(): return {module}.{name} is None\n"
+    library = pytest.importorskip(module)
+    key = key_of_design(design)
+    with setting(library):
+        assert key_of_design(design).digest != key.digest
+    assert key_of_design(design).digest == key.digest
