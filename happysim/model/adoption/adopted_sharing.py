@@ -8,6 +8,7 @@ rejected. If the node changes the field instead, the copy is updated before the 
 from __future__ import annotations
 
 import dis
+import re
 import sys
 import weakref
 from collections import deque
@@ -15,7 +16,7 @@ from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import dataclass
 from functools import lru_cache
 from types import CellType, FrameType, FunctionType
-from typing import Any
+from typing import Any, cast
 
 from happysim.content.freeze import freeze, thaw
 from happysim.content.snapshots.snapshot import SharedPart, Snapshot
@@ -33,6 +34,7 @@ from happysim.sandbox.reachable_code import ReachableCode
 
 # The fields that are loaded. `vars` would load all fields of a node that logs its reads.
 _loaded_fields = vars(Node)["__dict__"].__get__
+_INDEX = re.compile(r"\[\d+\]")
 _CONTAINERS = (list, set, deque, bytearray, dict)
 # The `__hash__` of a class whose instances may change.
 _BY_IDENTITY: tuple[Any, ...] = (None, object.__hash__)
@@ -117,6 +119,18 @@ class Sharing:
             self._received |= found
             self.belongs_to()
 
+    def hand_out(self, results: list[Any]) -> None:
+        """Note those `results` of the object that the node keeps for life. They may be its parts.
+
+        A field that is assigned after the start is taken to hold a copy, as a disk does.
+        """
+        if not (mutable := self._mutable_among(results)):
+            return
+        self.belongs_to()
+        for address, (field, path) in self._places(mutable.values()).items():
+            if path == field and field not in _assigned_by(_class_of(self.node), "on_start"):
+                self._received[address] = mutable[address]
+
     def attach(self, made: Any) -> None:
         """Find the shared parts in `made`, the live object."""
         if self._recorded or self._originals:
@@ -143,24 +157,28 @@ class Sharing:
     def refresh(self, owner: Any, is_replayed: bool) -> None:
         """Update the copies of whole fields in the adopted object `owner`, before it is used.
 
-        A field that the node assigns somewhere may hold another value by now, and an object that
-        `is_replayed` changes only by calls. These keep their copy, and the verdict says so.
+        A field that the node assigns somewhere, or a part of a field, may hold another value by
+        now, and an object that `is_replayed` changes only by calls. These keep their copy, and the
+        verdict says so.
         """
         if self._copies:
             self.belongs_to()
         if not self._copies or (node := self.node) is None:
             return
         for each in self._copies:
-            value = getattr(node, each.field, None)
-            if each.path != each.field or value is each.part or Snapshot.of(value) == each.before:
+            value = _original_of(each, node)
+            if value is each.part or Snapshot.of(value) == each.before:
                 continue
             if Snapshot.of(each.part) != each.before:
                 continue  # `check` decides.
-            is_same = each.field not in _assigned_by(_class_of(node)) and not is_replayed
+            is_assigned = each.path != each.field or each.field in _assigned_by(_class_of(node))
+            is_same = not is_assigned and not is_replayed
             if is_same and _overwrite(each.part, value):
                 each.before = Snapshot.of(each.part)
             elif (host := on_stack(Host)) is not None:
                 host._site.assumed.add(_stale_field(type(owner).__name__, each.field))
+            elif _is_view(node) and (site := cast("Any", node)._happysim_site) is not None:
+                site.assumed.add(_stale_field(type(owner).__name__, each.field))
 
     def check(self, owner: Any, is_final: bool = False) -> None:
         """Raise `ProtocolError` if the adopted object `owner` has made a write that a field misses.
@@ -228,6 +246,19 @@ class Sharing:
                 ):
                     originals = [*other._originals.values(), *(it for _, it in other._unplaced)]
                     yield from ((field, "", it) for it in (*originals, *value._happysim.parts()))
+
+
+def _original_of(copy: _Copy, node: Node) -> Any:
+    """Return the value at the path of `copy` in `node`, or else the copy itself.
+
+    The index of an item says nothing, because the items before it may have gone.
+    """
+    whole = getattr(node, copy.field, None)
+    if copy.path == copy.field:
+        return whole
+    if not copy.path or _INDEX.search(copy.path):
+        return copy.part
+    return next((value for at, value in values_in(whole, copy.field) if at == copy.path), copy.part)
 
 
 def _stale_field(owner: str, field: str) -> Note:
@@ -356,9 +387,13 @@ def _overwrite(part: Any, value: Any) -> bool:
 
 
 @lru_cache(maxsize=256)
-def _assigned_by(kind: type[Node]) -> frozenset[str]:
-    """Return the attributes that the methods of the node class `kind` and their helpers assign."""
+def _assigned_by(kind: type[Node], skipped: str = "") -> frozenset[str]:
+    """Return the attributes that the methods of the node class `kind` and their helpers assign.
+
+    The method with the name `skipped` does not count.
+    """
     members = {name: each for base in kind.__mro__[-2::-1] for name, each in vars(base).items()}
+    members.pop(skipped, None)
     roots = [each for name, each in members.items() if not name.startswith("__")]
     # A library's own `self.log = ...` says nothing about the node's field `log`.
     functions = {each for each in roots if type(each) is FunctionType}
@@ -379,7 +414,7 @@ def _is_of_node(function: FunctionType, kind: type) -> bool:
     return owner in ("", "<locals>") or any(base.__name__ == owner for base in kind.__mro__)
 
 
-def _class_of(node: Node) -> Any:
+def _class_of(node: Node | None) -> Any:
     """Return the class of `node` as the user wrote it, also for a view or a tracked node."""
     return node.__class__
 
@@ -414,8 +449,8 @@ def _lost_write(owner: str, node: Node, copy: _Copy) -> str:
             "each a copy"
         )
     return (
-        f"an adopted {owner} changed the value that it was given from {where}, but it holds a "
-        f"copy, so the write would not reach the field; pass it a copy, and after each call store "
+        f"an adopted {owner} changed the value that it shares with {where}, but it holds a "
+        f"copy, so the write would not reach the field; share no value, and after each call store "
         f"its data with `self.{copy.field} = ...`, or keep the data in the adopted object alone "
         "(in a `durable` field, if it must survive a crash)"
     )

@@ -168,6 +168,8 @@ class AdoptedState:
         # What the handler has got from the object. It must not be opaque, if the calls turn out to
         # have made the object so, and must not hold a global that they change.
         self._results: list[Any] = []
+        # All that user code has got from it, which a handler may have stored in a field.
+        self._handed_out: list[Any] = []
 
     @property
     def sharing(self) -> Sharing:
@@ -356,6 +358,7 @@ class AdoptedState:
             return _ReturnedGenerator(self, value)
         if type(value) in FIELD_ATOMS:
             return value
+        self._handed_out.append(value)
         if self.snapshot.is_opaque:
             if _is_opaque(value) and (now := self.now()).is_opaque:
                 raise _lost_changes(self.object, now, value)
@@ -397,6 +400,8 @@ class AdoptedState:
 
     def saved(self) -> Snapshot:
         """Return a snapshot that also says which parts are shared with the node."""
+        if self._handed_out:
+            self.sharing.hand_out(self._handed_out)
         if not self.may_share:
             return self.now()
         parts: list[Any] | None = None
@@ -407,7 +412,7 @@ class AdoptedState:
 
     def settle(self) -> None:
         self.snapshot, self.calls, self.arguments = self.saved(), [], None
-        self._results, self._sharing = [], None
+        self._results, self._sharing, self._handed_out = [], None, []
         if not self.snapshot.uncopied:
             self._object = ABSENT
 

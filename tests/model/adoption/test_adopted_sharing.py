@@ -146,14 +146,14 @@ both = pytest.mark.parametrize("run", [searched, simulated])
 @both
 @pytest.mark.parametrize("give", [*WAYS, and_written_at_once])
 def test_a_write_that_would_miss_the_field_is_rejected(run, give):
-    with pytest.raises(ProtocolError, match=r"given from Server\.disk.*`self\.disk = \.\.\.`"):
+    with pytest.raises(ProtocolError, match=r"shares with Server\.disk.*`self\.disk = \.\.\.`"):
         run(server({}, give))
 
 
 @both
 @pytest.mark.parametrize("disk", [[], set(), Cell()], ids=["list", "set", "dataclass"])
 def test_so_is_a_write_to_any_other_mutable_value(run, disk):
-    with pytest.raises(ProtocolError, match=r"given from Server\.disk"):
+    with pytest.raises(ProtocolError, match=r"shares with Server\.disk"):
         run(server(disk, by_position))
 
 
@@ -261,3 +261,65 @@ def test_a_method_may_change_an_argument_that_it_does_not_keep(run):
         1,
         1,
     ]
+
+
+def takes_its_storage(node):
+    node.library = adopt(Library, [])
+    node.disk = node.library.storage
+
+
+@both
+def test_a_write_to_a_part_that_the_node_has_taken_from_the_object_is_rejected(run):
+    with pytest.raises(ProtocolError, match=r"shares with Server\.disk"):
+        run(server(None, takes_its_storage))
+
+
+@both
+def test_a_node_may_store_such_a_part_after_each_write(run):
+    def work(node):
+        node.library.write()
+        node.disk = node.library.storage
+
+    assert run(server(None, takes_its_storage, work)).disk == [1, 1]
+
+
+def test_a_copy_that_has_missed_a_change_inside_a_field_is_a_doubt():
+    def give(node):
+        node.library = adopt(Library, node.disk["log"])
+
+    def work(node):
+        node.disk["log"].append(1)
+        node.other = node.library.read()
+
+    node = server({"log": []}, give, work)
+    verdict = check(always(lambda: World.of(node))(lambda world: not world["a"].other))
+    assert [note.waiver for note in verdict.doubts] == ["state:disk"]
+
+
+def test_a_node_may_give_away_the_first_item_of_its_queue():
+    def work(node):
+        node.library.keep(node.disk[0])
+        node.disk.pop(0)
+        node.other = node.library.read()
+
+    node = server([[1], [1, 2]], lambda node: setattr(node, "library", adopt(Library)), work)
+    assert searched(node).other == 2
+
+
+def test_a_stale_copy_that_only_a_property_reads_is_a_doubt():
+    node = server(None, takes_its_storage, lambda node: node.disk.append(1))
+    verdict = check(always(lambda: World.of(node))(lambda world: not world["a"].library.read()))
+    assert [note.waiver for note in verdict.doubts] == ["state:disk"]
+
+
+def test_a_node_may_keep_the_latest_result_of_the_object():
+    def work(node):
+        node.library.storage.append([node.steps])
+        node.other = node.library.storage[-1]
+        node.library.read()
+
+    def start(node):
+        node.library = adopt(Library, [[0]])
+        node.other = node.library.storage[-1]
+
+    assert searched(server(None, start, work)).other == [2]
