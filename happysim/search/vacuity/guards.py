@@ -13,8 +13,7 @@ from __future__ import annotations
 import ast
 from collections.abc import Callable, Sequence
 from functools import partial
-from types import FunctionType
-from typing import Literal, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from happysim.search.vacuity import shapes
 from happysim.search.vacuity.helpers import Scope
@@ -29,7 +28,7 @@ class Trigger(NamedTuple):
     If it is "called", it is the call of a helper that has triggers of its own.
     """
 
-    function: FunctionType
+    function: Any  # A `FunctionType`, which mypy would take for a method here.
     node: ast.expr
     how: How
 
