@@ -36,7 +36,7 @@ from happysim.front.discovery.source_files import (
     python_files,
     seems_to_define_properties,
 )
-from happysim.front.plugin.checked_tests import is_checked, is_users_test
+from happysim.front.plugin.checked_tests import is_checked, is_used_by_marked_test, is_users_test
 from happysim.front.plugin.collection import is_among_properties, is_test_file, may_hold_property
 from happysim.front.plugin.keys import (
     BEFORE_IMPORTS_NS,
@@ -52,7 +52,6 @@ from happysim.front.plugin.keys import (
     STOPPED_SUITES,
     TRACE_FOLDERS,
     WHY_SEARCHED,
-    WIDER_FIXTURES,
 )
 from happysim.front.plugin.options import add_options, lines_of
 from happysim.front.plugin.session_summary import escape_single_characters, summarize_session
@@ -228,8 +227,10 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
             plugins.register(
                 _loaded("plugin.every_order.discarded_runs").DiscardedRuns(is_checked), MARK
             )
+        if mark := item.get_closest_marker(MARK):
+            _loaded("plugin.every_order.real_fixtures").hide(item)
         _loaded("plugin.every_order.async_fixtures").evict_real_values(item)
-        if (mark := item.get_closest_marker(MARK)) and not _SERVERS.isdisjoint(mark.kwargs):
+        if mark and not _SERVERS.isdisjoint(mark.kwargs):
             _loaded("plugin.every_order.real_servers").redirect(mark.kwargs, item)
     elif plugin := sys.modules.get("happysim.front.plugin.every_order.async_fixtures"):
         plugin.evict_placeholders(item)
@@ -331,11 +332,14 @@ def pytest_exception_interact(
 def pytest_fixture_setup(fixturedef: Any, request: Any) -> Generator[None, object, object]:
     """Defer the async fixtures of an `every_order` test, so that each run sets them up."""
     vars(fixturedef).setdefault(DECLARED, fixturedef.func)
-    if fixturedef.scope != "function":
-        request.config.stash.setdefault(WIDER_FIXTURES, {})[fixturedef] = None
-    if not is_checked(request._pyfuncitem):
+    is_wider = fixturedef.scope != "function"
+    if is_wider and is_used_by_marked_test(fixturedef.argname, request._pyfuncitem):
+        module = "real_fixtures"
+    elif is_checked(request._pyfuncitem):
+        module = "async_fixtures"
+    else:
         return (yield)
-    return (yield from _loaded("plugin.every_order.async_fixtures").set_up(fixturedef, request))
+    return (yield from _loaded(f"plugin.every_order.{module}").set_up(fixturedef, request))
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:

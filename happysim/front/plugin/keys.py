@@ -13,8 +13,6 @@ import pytest
 MARK = "every_order"
 # On the definition of a fixture: its function before any other plugin has wrapped it.
 DECLARED = "happysim_declared"
-# Stashed on the configuration: as keys, the fixtures of a wider scope that were set up so far.
-WIDER_FIXTURES = pytest.StashKey[dict[Any, None]]()
 # Stashed on our items: the counterexample or exception with which the item failed, or None.
 FAILURE = pytest.StashKey[Any]()
 # The user property of an item whose search was taken from the cache.

@@ -44,8 +44,8 @@ _OF_PYTEST: dict[tuple[str, str], Callable[..., Any] | None] = {
     ("_pytest.recwarn", "recwarn"): None,
 }
 _RUNNER = "pytest_asyncio.plugin", "_function_scoped_runner"
-# The fixtures of a wider scope whose cached value is a placeholder.
-_WIDER = pytest.StashKey[list[Any]]()
+# As keys, the fixtures whose cached value is or was a placeholder.
+_DEFERRED = pytest.StashKey[dict[Any, None]]()
 # A fault could hit a fixture inside a run, and a server would get its requests in each run.
 _OPTIONS_AGAINST_MOVING = ("faults", "cancels", "redis", "postgres")
 # Plugins read the values of these fixtures, which a user may override.
@@ -73,6 +73,8 @@ class SetUpInEachRun:
     is_repeated: bool = False
     # Its value, once it has been moved outside the runs.
     outside: list[Any] = field(default_factory=list)
+    # Its value, if pytest has set it up although no run can use that.
+    real: list[Any] = field(default_factory=list)
 
     def __getattr__(self, name: str) -> NoReturn:
         raise _NeedsRun(f"the fixture `{self.name}` has a value only inside a run of the test")
@@ -83,19 +85,19 @@ class SetUpInEachRun:
 
 def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
     """Wrap pytest's setup of the fixture `definition`, and defer it if each run needs its own."""
-    function, names = _declared(definition, request)
+    function, names = declared(definition, request)
     given = {name: request.getfixturevalue(name) for name in names}
     key = getattr(function, "__module__", ""), definition.argname
-    is_own = _is_own(function, request._pyfuncitem)
+    is_users = is_own(function, request._pyfuncitem)
     if instead := _OF_PYTEST.get(key):
         function, given = instead, {}
     deferred = [*filter(_is_deferred, given.values())]
     needs_run = (
         key in _OF_PYTEST
-        or _is_async(function)
+        or is_async(function)
         or not all(each.is_movable for each in deferred)
-        or (is_own and mentions(function, "get_event_loop"))
-        or (is_own and definition.scope == "function" and _asserts_at_its_end(function))
+        or (is_users and mentions(function, "get_event_loop"))
+        or (is_users and definition.scope == "function" and _asserts_at_its_end(function))
     )
     is_movable = not needs_run and (bool(deferred) or _wants_run(definition, function, request))
     placeholder = SetUpInEachRun(definition.argname, function, given, is_movable=is_movable)
@@ -112,19 +114,32 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
             value = yield
         except _NeedsRun:
             value = placeholder
+        real = [] if _is_deferred(value) else [value]
         if issubclass(type(value), asyncio.AbstractEventLoop):
             instead = event_loops.in_place_of(value, f"the fixture `{definition.argname}`")
             value = SetUpInEachRun(definition.argname, instead, {}) if instead else placeholder
-        elif is_own and not _is_deferred(value):
-            has_thread = not all(map(is_pooled, set(threading.enumerate()) - threads))
-            value = placeholder if has_thread or event_loops.is_tied_to_real_io(value) else value
+        elif is_users and real and cannot_be_shared(value, threads):
+            value = placeholder
+        if type(value) is SetUpInEachRun:
+            value.real.extend(real)
     if type(value) is SetUpInEachRun:
         if definition.scope != "function" or not is_deferred_at_once:
             value = replace(value, is_repeated=True)
         definition.cached_result = value, definition.cache_key(request), None
-        if definition.scope != "function":
-            request.config.stash.setdefault(_WIDER, []).append(definition)
+        defer(definition, value, request.config)
     return value
+
+
+def defer(definition: Any, placeholder: SetUpInEachRun, config: pytest.Config) -> None:
+    """Make `placeholder` the cached value of the fixture `definition`, until it is evicted."""
+    definition.cached_result = placeholder, *definition.cached_result[1:]
+    config.stash.setdefault(_DEFERRED, {})[definition] = None
+
+
+def cannot_be_shared(value: Any, threads: set[threading.Thread]) -> bool:
+    """Return whether a fixture with this `value` has real I/O, or a thread besides `threads`."""
+    has_thread = not all(map(is_pooled, set(threading.enumerate()) - threads))
+    return has_thread or event_loops.is_tied_to_real_io(value)
 
 
 def _wants_run(definition: Any, function: Any, request: Any) -> bool:
@@ -134,7 +149,7 @@ def _wants_run(definition: Any, function: Any, request: Any) -> bool:
     if mark is None or any(map(mark.kwargs.get, _OPTIONS_AGAINST_MOVING)):
         return False
     # pytest wraps `teardown_method` and `teardown_function` in fixtures of its own.
-    is_users = _is_own(function, item) or definition.argname.startswith("_xunit")
+    is_users = is_own(function, item) or definition.argname.startswith("_xunit")
     if definition.scope != "function" or not is_users or definition.argname in _READ_BY_PLUGINS:
         return False
     results = (earlier.cached_result for earlier in request._fixture_defs.values())
@@ -166,13 +181,17 @@ def move_outside(item: pytest.Function, values: Iterable[Any], most: int | None 
 
 
 def evict_placeholders(item: pytest.Item) -> None:
-    """Drop the cached placeholders of fixtures, so that the ordinary test `item` gets real values.
-
-    They are left by `every_order` tests, for fixtures with a scope wider than a function.
-    """
-    wider = item.config.stash.get(_WIDER, [])
-    while wider:
-        wider.pop().finish(getattr(item, "_request", None))
+    """Drop the cached placeholders of fixtures, so that the test `item` gets real values."""
+    deferred = item.config.stash.get(_DEFERRED, {})
+    while deferred:
+        definition, _ = deferred.popitem()
+        value, *rest = definition.cached_result or [None]
+        if type(value) is not SetUpInEachRun:
+            continue
+        if real := value.real or value.outside:
+            definition.cached_result = real[0], *rest
+        else:
+            definition.finish(getattr(item, "_request", None))
 
 
 def evict_real_values(item: pytest.Function) -> None:
@@ -182,12 +201,12 @@ def evict_real_values(item: pytest.Function) -> None:
             if each.cached_result is None or _is_deferred(value := each.cached_result[0]):
                 continue
             function = declared_function(each)
-            is_tied = _is_own(function, item) and event_loops.is_tied_to_real_io(value)
-            if _is_async(function) or is_tied or isinstance(value, asyncio.AbstractEventLoop):
+            is_tied = is_own(function, item) and event_loops.is_tied_to_real_io(value)
+            if is_async(function) or is_tied or isinstance(value, asyncio.AbstractEventLoop):
                 each.finish(item._request)  # type: ignore[arg-type]
 
 
-def _declared(definition: Any, request: Any) -> tuple[Callable[..., Any], list[str]]:
+def declared(definition: Any, request: Any) -> tuple[Callable[..., Any], list[str]]:
     """Return a fixture's function and parameters, without what other plugins have added."""
     function = _unwrapped(vars(definition)[DECLARED])
     if inspect.ismethod(function) and isinstance(request.instance, type(function.__self__)):
@@ -206,12 +225,14 @@ def _unwrapped(function: Any) -> Any:
     return function
 
 
-def _is_own(function: Any, item: pytest.Function) -> bool:
+def is_own(function: Any, item: pytest.Function) -> bool:
+    """Return whether `function` is the user's code for the test `item`, and not a library's."""
     owner = Ownership.of(item.module.__name__).of_module(getattr(function, "__module__", ""))
     return inspect.isroutine(function) and owner is not Owner.LIBRARY
 
 
-def _is_async(function: Any) -> bool:
+def is_async(function: Any) -> bool:
+    """Return whether the fixture `function` is an `async def`."""
     return inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function)
 
 
@@ -254,7 +275,7 @@ def wider_fixtures(item: pytest.Function, definitions: Iterable[Any]) -> Iterato
         result = definition.cached_result
         if definition.scope == "function" or result is None or _is_deferred(result[0]):
             continue
-        if _is_own(declared_function(definition), item):
+        if is_own(declared_function(definition), item):
             yield definition
 
 

@@ -32,12 +32,8 @@ from happysim.sandbox.intercept import sandboxed
 # In virtual time. It is enough for 100 packets or jobs in a row.
 _PAUSE_SECONDS = 0.01
 _IN_SANDBOX = (SimpleQueue, _thread.LockType, _thread.RLock)
-# It changes no answer of the server, so it is lost only to code that names it.
-STATISTIC_MODULE = "aiohttp.web_server"
-STATISTIC = "requests_count"
 # By class: an attribute that reading changes. Each use sets the others, or fills them alike.
 _UNHASHED = {
-    f"{STATISTIC_MODULE}.Server": STATISTIC,
     "http.cookiejar.CookieJar": "_now",
     "http.cookiejar.DefaultCookiePolicy": "_now",
     "httpcore._backends.auto.AutoBackend": "_backend",
@@ -109,13 +105,15 @@ class FixtureWatch:
     def at_end(self, run: Instance) -> None:
         self._at_end = sandboxed(None, _shared_of, run)
 
-    def unchanged(self) -> dict[str, list[str]]:
-        """Return the fixtures that the test has not changed, each with the fixtures that may have.
+    @property
+    def has_changed_globals(self) -> bool:
+        """Whether the setup of a fixture has changed a global, a patch or a file."""
+        return any(snapshot.shared or snapshot.files for snapshot in self._after_setup.values())
 
-        It is empty if the run has not ended.
-        """
+    def unchanged(self) -> list[str]:
+        """Return the fixtures that neither the test nor a later fixture has changed."""
         if self._at_end is None:
-            return {}
+            return []
         order = list(self._after_setup)
         before = self._after_setup[order[-1]]
         after = self._before_teardown[order[-1]]
@@ -125,14 +123,14 @@ class FixtureWatch:
             or before.sizes != after.sizes
             or self._undoes(before, after)
         ):
-            return {}
-        found = {}
-        for at, name in enumerate(order):
-            if self._is_same(name, before, after) and not self.searched.differs(name, before):
-                first = self._after_setup[name]
-                last = self._before_teardown[name]
-                is_alone = self._is_same(name, first, before) and self._is_same(name, first, last)
-                found[name] = [] if is_alone and not self._undoes(first, last) else order[at + 1 :]
+            return []
+        found = []
+        for name, first in self._after_setup.items():
+            last = self._before_teardown[name]
+            is_same = all(self._is_same(name, first, later) for later in (before, after, last))
+            is_changed = self._undoes(first, last) or self.searched.differs(name, before)
+            if is_same and not is_changed:
+                found.append(name)
         return found
 
     def _is_same(self, name: str, old: _Snapshot, new: _Snapshot) -> bool:

@@ -186,8 +186,7 @@ class Effects:
             # The thread of the run has ended, and its last values with it.
             if not differ(before, after) or type(place) is OfThread:
                 continue
-            has_names = place.is_namespace and isinstance(place, Entries | Attributes | Slots)
-            found[place] = _with_changes(place, before, after) if has_names else after
+            found[place] = with_changes(place, before, after) if place.is_namespace else after
         return found
 
     @cached_property
@@ -205,11 +204,13 @@ class Effects:
         return all(id(each) not in copies and _is_portable(each) for each in found)
 
 
-def _with_changes(place: Place, before: Held, after: Held) -> Held:
-    """Return the present namespace of `place`, changed as from `before` to `after`.
+def with_changes(place: Place, before: Held, after: Held) -> Held:
+    """Return the present content of `place`, changed as from `before` to `after`.
 
-    Other names keep their values, of which a run has copies or shims.
+    Other keys keep their values, of which a run has copies or shims.
     """
+    if not isinstance(place, Entries | Attributes | Slots):
+        return after
     old = dict(place.pairs(before))
     new = dict(place.pairs(after))
     space = dict(place.pairs(place.read()))

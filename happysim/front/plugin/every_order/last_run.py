@@ -1,13 +1,15 @@
 """The last run of a marked test that has passed, which leaves its effects as plain pytest does.
 
 It takes the likeliest schedule: short delays, and simultaneous events in the order of their start.
+If its effects cannot be kept, it shows whether a real run is harmless.
 """
 
 from __future__ import annotations
 
 import math
+import random  # noqa: TID251 - a fixture or an earlier test may have seeded it
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any
 from zlib import crc32
 
@@ -18,7 +20,10 @@ from happysim.front.plugin.every_order.fixture_changes import FixtureWatch, Sear
 from happysim.front.plugin.every_order.ignored_errors import warn_of_unclosed_loop
 from happysim.front.plugin.every_order.inside_runs import WATCHED
 from happysim.front.plugin.every_order.kept_effects import Effects
+from happysim.front.plugin.every_order.lost_effects import LeftBehind
 from happysim.programs.errors import StartAgain
+from happysim.programs.net.network import Network
+from happysim.programs.packets import Port
 from happysim.programs.schedulers.runs.random_run import RandomRun
 from happysim.programs.shims.files.disk_image import first_disk
 from happysim.programs.states.instance import TURNS_MAX, Instance
@@ -27,6 +32,8 @@ from happysim.sandbox.watchdog import Watchdog, interruptible
 
 # Of a packet or a job. Without any, a loop of requests would keep every timer from firing.
 _DELAY_US = 100
+# A test that takes longer was written for virtual time, and gets no real run.
+_REAL_SECONDS_MAX = 10
 
 
 class _LikeliestRun(RandomRun):
@@ -42,84 +49,122 @@ class _LikeliestRun(RandomRun):
     def boots(self) -> int:
         return self._seed
 
-    def finish(self) -> None:
+    def finish(self, until_us: float) -> None:
         """Run to the end, and swap the run's globals out."""
         try:
-            self.to_the_end(math.inf)
+            self.to_the_end(until_us)
         finally:
             self._enter(None)
 
 
-def run_and_keep(item: pytest.Function, isolation: Isolation, seconds: float | None) -> bool:
-    """Run the test `item`, whose globals are in `isolation`. Return if its effects are kept.
+class LastRun:
+    """The last run of the test `item`, whose globals are in `isolation`. It reports to `left`.
 
-    Raises the test's exception, which a sample may have missed, or `OutOfBudget` after `seconds`.
+    Each method raises `OutOfBudget` after `seconds`.
     """
-    factory = getattr(item.config, "_tmp_path_factory", None)
-    folder = isolation.config.folder
-    files = folder and first_disk(folder)
-    with _ended_run(item, isolation, seconds) as effects:
-        leaks_loop = effects.leaks_loop
-        # A real process may write there, and the run's copy would undo that.
-        is_folder_same = not folder or first_disk(folder) == files
-        is_kept = is_folder_same and effects.keep(factory and factory._basetemp)
-    if leaks_loop:
-        warn_of_unclosed_loop(item.config)
-    return is_kept
+
+    def __init__(
+        self, item: pytest.Function, isolation: Isolation, left: LeftBehind, seconds: float | None
+    ) -> None:
+        self._item = item
+        self._isolation = isolation
+        self._left = left
+        self._seconds = seconds
+
+    def check(self) -> None:
+        """Raise the test's exception, which a sample may have missed. Keep nothing."""
+        with self._ended(self._observe):
+            pass
+
+    def keep(self) -> None:
+        """Like `check`, but keep the effects if possible."""
+        factory = getattr(self._item.config, "_tmp_path_factory", None)
+        folder = self._isolation.config.folder
+        files = folder and first_disk(folder)
+        with self._ended(self._observe) as effects:
+            leaks_loop = effects.leaks_loop
+            # A real process may write there, and the run's copy would undo that.
+            is_folder_same = not folder or first_disk(folder) == files
+            if is_folder_same and not self._left.loses_locals:
+                self._left.is_kept = effects.keep(factory and factory._basetemp)
+        if leaks_loop:
+            warn_of_unclosed_loop(self._item.config)
+
+    def rehearse(self) -> None:
+        """Only find out whether a real run is harmless. The test may fail."""
+        with suppress(Exception), self._ended(self._observe, 1e6 * _REAL_SECONDS_MAX):
+            pass
+
+    def compare_fixtures(self) -> None:
+        """Find the wider fixtures that the test leaves as they were. Call it inside `watching`."""
+        folder: Any = self._item.funcargs.get("tmp_path")
+
+        def watch(instance: Instance) -> None:
+            WATCHED.watch = FixtureWatch(WATCHED.values, folder)
+            WATCHED.run = instance
+
+        try:
+            # A fixture may have no hash, and the pauses may fail the test.
+            with suppress(Exception), self._ended(watch):
+                # Later tests can see what a setup has changed, even without that fixture.
+                if self._left.obstacle or not WATCHED.watch.has_changed_globals:
+                    self._left.unchanged = WATCHED.watch.unchanged()
+        finally:
+            WATCHED.watch = WATCHED.run = None
+
+    def _observe(self, instance: Instance) -> None:
+        """Let `instance` draw the numbers that plain pytest would, and watch its connections."""
+        instance.sandbox.seeded = random.Random(0)
+        instance.sandbox.seeded.setstate(random.getstate())
+        instance.sandbox.is_seeded = True
+        inherit: Any = instance.loop.network.on_unknown_port
+
+        def on_unknown_port(network: Network, is_datagram: bool, port: Port) -> None:
+            inherit(network, is_datagram, port)
+            if (is_datagram, port) not in network.bound:
+                self._left.obstacle = f"it connects to port {port}, which it has not bound"
+
+        instance.loop.network.on_unknown_port = on_unknown_port
+
+    @contextmanager
+    def _ended(
+        self, prepare: Callable[[Instance], None], until_us: float = math.inf
+    ) -> Iterator[Effects]:
+        # The values that one test keeps must differ from those that the next one draws.
+        seed = 1 + crc32(self._item.nodeid.encode())
+        while True:
+            instance = Instance(self._isolation, TURNS_MAX)
+            prepare(instance)
+            run = _LikeliestRun(instance, seed)
+            try:
+                with Watchdog(self._seconds, None), interruptible():
+                    run.finish(until_us)
+            except StartAgain:
+                continue
+            except BaseException as error:
+                self._add_time(instance, run.now)
+                error.add_note("in the test's last run, which has short delays and saves no trace")
+                raise
+            else:
+                self._add_time(instance, run.now)
+                yield Effects(instance, run.now)
+                return
+            finally:
+                run.close()
+
+    def _add_time(self, instance: Instance, elapsed_us: int) -> None:
+        if instance is WATCHED.run:
+            return
+        self._left.has_last_run = True
+        has_ended = instance.main is not None and instance.is_done
+        self._left.elapsed_us += elapsed_us if has_ended else math.inf
+        if self._left.elapsed_us > 1e6 * _REAL_SECONDS_MAX:
+            self._left.obstacle = f"it would take over {_REAL_SECONDS_MAX} s"
 
 
 @contextmanager
 def watching(names: list[str], isolation: Callable[[], Isolation]) -> Iterator[None]:
-    """Let the runs in the block hash the fixtures `names`, for `unchanged_fixtures`."""
+    """Let the runs in the block hash the fixtures `names`, for `LastRun.compare_fixtures`."""
     values = SearchedValues(names, isolation)
     with overriding(WATCHED, "names", names), overriding(WATCHED, "values", values):
         yield
-
-
-def unchanged_fixtures(
-    item: pytest.Function, isolation: Isolation, seconds: float | None
-) -> dict[str, list[str]]:
-    """Run the test `item` inside `watching`, and return `FixtureWatch.unchanged` for that run."""
-    folder: Any = item.funcargs.get("tmp_path")
-
-    def watch(instance: Instance) -> None:
-        WATCHED.watch = FixtureWatch(WATCHED.values, folder)
-        WATCHED.run = instance
-
-    try:
-        with _ended_run(item, isolation, seconds, watch):
-            unchanged: dict[str, list[str]] = WATCHED.watch.unchanged()
-            return unchanged
-    except Exception:
-        # A fixture cannot be hashed, or the test has failed, for which the pauses may be to blame.
-        return {}
-    finally:
-        WATCHED.watch = WATCHED.run = None
-
-
-@contextmanager
-def _ended_run(
-    item: pytest.Function,
-    isolation: Isolation,
-    seconds: float | None,
-    prepare: Callable[[Instance], None] = lambda instance: None,
-) -> Iterator[Effects]:
-    # The values that one test keeps must differ from those that the next one draws.
-    seed = 1 + crc32(item.nodeid.encode())
-    while True:
-        instance = Instance(isolation, TURNS_MAX)
-        prepare(instance)
-        run = _LikeliestRun(instance, seed)
-        try:
-            with Watchdog(seconds, None), interruptible():
-                run.finish()
-        except StartAgain:
-            continue
-        except Exception as error:
-            error.add_note("in the test's last run, which has short delays and saves no trace")
-            raise
-        else:
-            yield Effects(instance, run.now)
-            return
-        finally:
-            run.close()

@@ -1,7 +1,7 @@
 """Collects what the runs of a marked test leave behind, for the case that it cannot be kept.
 
-Under plain pytest, later tests and the teardowns of wider fixtures see those changes.
-`missed_effects.py` gives a doubt to each that can reach one.
+Under plain pytest, later tests and the teardowns of wider fixtures see those changes. So the test
+then gets a real run, or else a doubt.
 """
 
 from __future__ import annotations
@@ -12,24 +12,24 @@ import os
 import random  # noqa: TID251 - it gets the state that a test has seeded
 import sys
 import warnings
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from functools import cached_property, partial
-from itertools import chain
+from itertools import chain, count
 from types import FunctionType, ModuleType
 from typing import Any, NamedTuple
 
 import pytest
 
 from happysim.front.plugin.every_order.async_fixtures import SetUpInEachRun, declared_function
-from happysim.front.plugin.every_order.fixture_changes import STATISTIC, STATISTIC_MODULE
+from happysim.front.plugin.every_order.inside_runs import mentions
 from happysim.front.plugin.every_order.kept_effects import STARTED_MOCKS
 from happysim.front.plugin.every_order.kept_files import changed_paths
-from happysim.front.plugin.every_order.reach import Reach, Variable, is_of_pytest
 from happysim.programs.heap.changes import differ
+from happysim.programs.heap.copies import CACHED
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.patches import Environment
 from happysim.programs.heap.places import Attributes, Entries, Held, Items, OfThread, Place, Slots
-from happysim.programs.shims.files.overlay import is_below, system
+from happysim.programs.shims.files.overlay import is_below, parent_of, status_of, system
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.threads.thread import is_pooled
@@ -37,66 +37,107 @@ from happysim.sandbox.cpython import ATOMS, dict_of, local_values
 from happysim.sandbox.ownership import Owner, Ownership
 
 _ABSENT = object()
+# The objects of these packages lead to every test.
+_OF_PYTEST = ("_pytest.", "pluggy.", "happysim.front.")
 # A run replaces these attributes of an older `ThreadPoolExecutor`.
 _OF_WORKERS = ("_happysim_is_own", "_threads", "_idle_semaphore", "_work_queue")
-_SCOPES: dict[str, Any] = {"class": pytest.Class, "module": pytest.Module}
 
 
 class Loss(NamedTuple):
-    """A lost change to what the user knows as `name`.
-
-    `is_missed` says whether a test, whose code has the given `Reach`, could have seen it.
-    `changed` is the object whose content differs, or `variable` the global, if there is one.
-    `answer` says how to avoid the loss.
-    """
+    """A lost change to what the user knows as `name`. `answer` says how to avoid the loss."""
 
     name: str
-    is_missed: Callable[[pytest.Item, Reach], bool]
-    changed: Any = None
-    variable: Variable | None = None
-    answer: str = "undo them there"
+    answer: str = "undo them in the test, or after a fixture's `yield`"
+
+    @property
+    def word(self) -> str:
+        """The word of `allows` that accepts it."""
+        return f"state:{self.name}"
+
+
+def loss_of_fixture(name: str) -> Loss:
+    """Return the loss of a change to the wider fixture `name`, which each run sets up."""
+    return Loss(name, "give that fixture the scope of a function")
 
 
 class LeftBehind:
-    """The places that any ended run of the test `item` has left changed. It holds no new value."""
+    """The places that any ended run of the test `item` has left changed. It holds no new value.
 
-    def __init__(self, item: pytest.Function) -> None:
+    Attributes:
+        is_kept: Whether the effects of one run were made real.
+        has_last_run: Whether a run has shown if there is an `obstacle`.
+        obstacle: Why the test must not have a real run, or "".
+        elapsed_us: The virtual time of its last run, or of those of all its examples.
+        unchanged: The wider fixtures of each run that the test is known to leave as they were.
+    """
+
+    def __init__(self, item: pytest.Function, allows: Collection[str]) -> None:
         self._item = item
+        self._allows = allows
         self._isolation: Isolation | None = None
         # By `id`: the objects whose content differs.
         self._objects: dict[int, Any] = {}
         self._locals: dict[int, Any] = {}
-        # The namespace of each global that differs, by its `id` and the name of the global.
-        self._variables: dict[Variable, Mapping[str, Any]] = {}
-        # The names of what any code may depend on without naming it, such as the environment.
-        self._shared: set[str] = set()
-        self._temporary_paths: set[str] = set()
-        # The state of the generator of `random` after the latest run, if that has seeded it.
+        # The names of the globals that differ, and of the environment, patches and files.
+        self._names: set[str] = set()
+        # The state of the generator of `random` after the latest run that had a seed.
         self._random_state: Any = None
-        # The wider fixtures of each run that the test is known to leave as they were, each with
-        # the other fixtures that may change it.
-        self.unchanged: dict[str, list[str]] = {}
+        self.is_kept = False
+        self.has_last_run = False
+        self.obstacle = ""
+        self.elapsed_us = 0.0
+        self.unchanged: list[str] = []
 
     def add(self, run: Instance) -> None:
         """Add the changes of `run`, which has just ended and is swapped in."""
         isolation = self._isolation = run.isolation
         patches = run.sandbox.patches.in_effect()
         undone = [*self._undone_by_teardown(patches), *_idle_workers(run)]
-        seeded = run.sandbox.seeded
-        self._random_state = seeded.getstate() if seeded and run.sandbox.is_seeded else None
+        if run.sandbox.seeded and run.sandbox.is_seeded:
+            self._random_state = run.sandbox.seeded.getstate()
         for place, held in isolation.changed().items():
             before = run.start.get(place, place.first)
             if differ(before, held):
                 self._add_place(place, before, held, undone)
-        self._objects.update((id(each), each) for each in isolation.changed_copies(run.start))
+        for original in isolation.changed_copies(run.start):
+            self._objects[id(original)] = original
+            if type(original) not in (count, CACHED):
+                self._forbid_lasting_setup("an older database, file or iterator")
         self._locals.update((id(each), each) for each in run.changed_locals)
-        self._shared.update(self._lasting_patches(patches, undone, isolation))
+        self._names.update(self._lasting_patches(patches, undone, isolation))
         if run.sandbox.disk is not None:
-            for path in changed_paths(run.sandbox.disk.overlay):
-                self._add_path(path, run.sandbox.temporary_names)
-            is_restored = any(patcher._cwd for patcher in self._patchers)
-            if run.sandbox.disk.cwd not in ("", system.getcwd()) and not is_restored:
-                self._shared.add("cwd")
+            self._add_files(run.sandbox.disk, run.sandbox.temporary_names)
+
+    def _add_files(self, disk: Any, random_names: list[str]) -> None:
+        own = self._item.funcargs.get("tmp_path")
+
+        def is_shared(path: str) -> bool:
+            # Later code can learn a random name only from an object, whose change is a loss too.
+            is_random = any(name in path for name in random_names)
+            return not is_random and not (own and is_below(path, str(own)))
+
+        base = self._base_folder
+        for path in sorted(filter(is_shared, disk.overlay.owned)):
+            if not (base and is_below(path, base)):
+                self.obstacle = f"it changes {path}"
+            elif parent_of(path) != base:
+                self._forbid_lasting_setup("an older folder")
+        # The same goes for a new folder of `tmp_path_factory`.
+        changed = filter(is_shared, changed_paths(disk.overlay))
+        if any(parent_of(path) != base or status_of(path) for path in changed):
+            self._names.add("files")
+        is_restored = any(patcher._cwd for patcher in self._patchers)
+        if disk.cwd not in ("", system.getcwd()) and not is_restored:
+            self._names.add("cwd")
+
+    def _forbid_lasting_setup(self, what: str) -> None:
+        """Forbid a real run if its setup of a wider fixture may change `what`.
+
+        Later searches could not undo that before they repeat the setup.
+        """
+        for name, value in self._of_each_run():
+            if not value.real:
+                self.obstacle = f"the fixture `{name}` may change {what}"
 
     def _add_place(self, place: Place, before: Held, after: Held, undone: list[Any]) -> None:
         owner = place.owner
@@ -107,20 +148,10 @@ class LeftBehind:
         keys = [key for key in _changed_keys(place, before, after) if key not in patched]
         is_reordered = not place.is_namespace and not patched
         if type(place) is Entries and place.is_namespace:
-            self._variables.update(((id(owner), key), owner) for key in keys)
+            self._names.update(keys)
         elif keys or is_reordered:
             changed = self._locals if type(place) is OfThread else self._objects
             changed[id(owner)] = owner
-
-    def _add_path(self, path: str, random_names: list[str]) -> None:
-        own = self._item.funcargs.get("tmp_path")
-        # Later code can learn such a name only from an object, whose change is then lost too.
-        if any(name in path for name in random_names) or (own and is_below(path, str(own))):
-            return
-        if self._base_folder and is_below(path, self._base_folder):
-            self._temporary_paths.add(path)
-        else:
-            self._shared.add("files")
 
     @property
     def _base_folder(self) -> str:
@@ -147,12 +178,12 @@ class LeftBehind:
     @cached_property
     def _stops_mocks(self) -> bool:
         """Whether a fixture outside the runs may stop mocks after the test, as `mocker` does."""
-        roots = []
         for definition in self._item._request._fixture_defs.values():
             value = (definition.cached_result or [None])[0]
-            if definition.scope == "function" and type(value) is not SetUpInEachRun:
-                roots.append(declared_function(definition))
-        return not Reach(roots).words.isdisjoint({"stop", "stopall"})
+            is_outside = definition.scope == "function" and type(value) is not SetUpInEachRun
+            if is_outside and mentions(declared_function(definition), "stop", "stopall"):
+                return True
+        return False
 
     def _lasting_patches(
         self, patches: dict[Place, Held], undone: list[Any], isolation: Isolation
@@ -186,7 +217,7 @@ class LeftBehind:
 
     def fixtures_to_compare(self) -> list[str]:
         """Return the wider fixtures of each run, unless it sets up a narrower one before them."""
-        wider = {name: value.number for name, _, value in self._of_each_run()}
+        wider = {name: value.number for name, value in self._of_each_run()}
         for definition in self._item._request._fixture_defs.values():
             value: Any = (definition.cached_result or [None])[0]
             is_own = definition.scope == "function" and type(value) is SetUpInEachRun
@@ -194,35 +225,30 @@ class LeftBehind:
                 return []
         return list(wider)
 
-    def losses(self, is_kept: bool) -> list[Loss]:
-        """Return the changes that outlive the test. `is_kept`: those of one run were made real."""
+    def losses(self) -> list[Loss]:
+        """Return the changes that outlive the test, and were not kept."""
         # The thread of a run has ended, and its last values with it.
-        if is_kept:
-            return list(self._of_objects(self._locals))
-        found = [*self._of_fixtures(), *self._of_objects(self._objects | self._locals)]
-        found += (_of_variable(space, name) for (_, name), space in self._variables.items())
-        found += (Loss(name, lambda item, reach: True) for name in self._shared)
-        found += (_of_path(path, self._base_folder) for path in self._temporary_paths)
-        return sorted(found, key=lambda loss: loss.name)
+        if self.is_kept:
+            return list(dict.fromkeys(self._of_objects(self._locals)))
+        found = {*self._of_objects(self._objects | self._locals), *map(Loss, self._names)}
+        changed = (name for name, _ in self._of_each_run() if name not in self.unchanged)
+        return sorted(found.union(map(loss_of_fixture, changed)))
 
-    def _wider_values(self) -> Iterator[tuple[str, Any, Any]]:
+    @property
+    def loses_locals(self) -> bool:
+        """Whether the test changes a thread-local or a context variable, and does not accept it."""
+        return any(loss.word not in self._allows for loss in self._of_objects(self._locals))
+
+    def _wider_values(self) -> Iterator[tuple[str, Any]]:
         for name, definition in self._item._request._fixture_defs.items():
             if definition.scope != "function" and definition.cached_result is not None:
-                yield name, definition, definition.cached_result[0]
+                yield name, definition.cached_result[0]
 
-    def _of_each_run(self) -> Iterator[tuple[str, Any, SetUpInEachRun]]:
-        """Yield the name, the node of the scope and the placeholder of each such wider fixture."""
-        for name, definition, value in self._wider_values():
+    def _of_each_run(self) -> Iterator[tuple[str, SetUpInEachRun]]:
+        """Yield the name and the placeholder of each of the user's wider fixtures that has one."""
+        for name, value in self._wider_values():
             if type(value) is SetUpInEachRun and self._is_users(value.function.__module__):
-                scope = self._item.getparent(_SCOPES.get(definition.scope, pytest.Session))
-                yield name, scope or self._item, value
-
-    def _of_fixtures(self) -> Iterator[Loss]:
-        """Yield the wider fixtures of which each run has its own value, and may have changed it."""
-        scopes = {name: scope for name, scope, _ in self._of_each_run()}
-        for name in scopes:
-            if self.unchanged.get(name) != [] or STATISTIC_MODULE in sys.modules:
-                yield _of_fixture(self._item, name, scopes, self.unchanged.get(name))
+                yield name, value
 
     def _of_objects(self, changed: dict[int, Any]) -> Iterator[Loss]:
         """Yield those of the `changed` objects that a wider fixture or a global holds."""
@@ -230,7 +256,7 @@ class LeftBehind:
             return
         places = self._isolation.reachable.places
         spaces = [each.owner for each in places if type(each) is Entries and each.is_namespace]
-        own = [(name, value) for name, _, value in self._wider_values()]
+        own = list(self._wider_values())
         own += _globals_in([each for each in spaces if self._is_users(each.get("__name__"))])
         if self._item.cls is not None:
             own.append((self._item.cls.__name__, self._item.cls))
@@ -240,46 +266,12 @@ class LeftBehind:
         seen: set[int] = set()
         for name, value in chain(_held_by(own, seen), _held_by(others, seen)):
             if left.pop(id(value), None) is not None:
-                yield _of_object(name, value)
+                yield Loss(name)
             if not left:
                 return
 
     def _is_users(self, module: object) -> bool:
         return Ownership.of(self._item.module.__name__).of_module(module) is Owner.USER
-
-
-def _of_object(name: str, value: Any) -> Loss:
-    return Loss(name, lambda item, reach: id(value) in reach.objects, value)
-
-
-def _of_variable(space: Mapping[str, Any], name: str) -> Loss:
-    variable = id(space), name
-    return Loss(name, lambda item, reach: reach.has_variable(variable), variable=variable)
-
-
-def _of_fixture(
-    test: pytest.Item, name: str, scopes: dict[str, Any], changers: list[str] | None
-) -> Loss:
-    """Return the loss of the fixture `name` of `test`. `scopes` has the node of each fixture.
-
-    If only the fixtures `changers` have changed it, a test that shares those repeats the change.
-    """
-
-    def uses(item: pytest.Item, fixture: str) -> bool:
-        return fixture in getattr(item, "fixturenames", ()) and scopes[fixture] in item.listchain()
-
-    def shares(item: pytest.Item, fixture: str) -> bool:
-        return uses(item, fixture) and _parameter(item, fixture) is _parameter(test, fixture)
-
-    def is_missed(item: pytest.Item, reach: Reach) -> bool:
-        is_repeated = changers is not None and all(shares(item, other) for other in changers)
-        return uses(item, name) and (not is_repeated or STATISTIC in reach.words)
-
-    return Loss(name, is_missed, answer="give that fixture the scope of a function")
-
-
-def _parameter(item: pytest.Item, fixture: str) -> Any:
-    return getattr(getattr(item, "callspec", None), "params", {}).get(fixture)
 
 
 def _idle_workers(run: Instance) -> Iterator[tuple[Any, str]]:
@@ -292,14 +284,6 @@ def _idle_workers(run: Instance) -> Iterator[tuple[Any, str]]:
     for thread in workers:
         if (pool := vars(thread.face)["_args"][0]()) is not None:
             yield from ((pool, name) for name in _OF_WORKERS)
-
-
-def _of_path(path: str, base_folder: str) -> Loss:
-    def is_missed(item: pytest.Item, reach: Reach) -> bool:
-        known = (each for each in reach.paths if is_below(each, base_folder))
-        return any(is_below(path, each) or is_below(each, path) for each in known)
-
-    return Loss("files", is_missed)
 
 
 def _changed_keys(place: Place, before: Held, after: Held) -> Iterator[Any]:
@@ -336,7 +320,9 @@ def _held_by(roots: list[tuple[str, Any]], seen: set[int]) -> Iterator[tuple[str
     waiting = list(roots)
     for name, value in waiting:
         kind = type(value)
-        if kind in ATOMS or id(value) in seen or issubclass(kind, ModuleType) or is_of_pytest(kind):
+        if kind in ATOMS or id(value) in seen or issubclass(kind, ModuleType):
+            continue
+        if str(kind.__module__).startswith(_OF_PYTEST):
             continue
         seen.add(id(value))
         yield name, value

@@ -7,16 +7,18 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from dataclasses import replace
 from functools import partial
 from typing import Any
 from unittest import TestCase
 
 import pytest
+from _pytest.skipping import xfailed_key
 
 from happysim._lazy import imported
 from happysim.errors import DeterminismError, HappysimError, NotReproduced
-from happysim.front.plugin.every_order import event_loops, order_options
+from happysim.front.plugin.every_order import event_loops, order_options, real_fixtures
 from happysim.front.plugin.every_order.async_fixtures import (
     SetUpInEachRun,
     calls_of,
@@ -33,14 +35,19 @@ from happysim.front.plugin.every_order.inside_runs import (
     main_of,
     run_case,
 )
-from happysim.front.plugin.every_order.lost_effects import Loss
-from happysim.front.plugin.every_order.missed_effects import (
-    doubt_of,
-    report_losses,
-    teardowns_that_miss,
+from happysim.front.plugin.every_order.lost_effects import Loss, loss_of_fixture
+from happysim.front.plugin.every_order.real_run import (
+    earlier_real_runs,
+    has_plain_run,
+    run_for_real,
 )
 from happysim.front.plugin.every_order.replay_host import ReplayHost, host_of
-from happysim.front.plugin.every_order.search import CheckedTest, DiffersFromStock, Search
+from happysim.front.plugin.every_order.search import (
+    CheckedTest,
+    DiffersFromStock,
+    FailsBesideRealFixtures,
+    Search,
+)
 from happysim.front.plugin.every_order.summary import Extent, Result, conclude
 from happysim.front.plugin.keys import FAILURE, MARK
 from happysim.front.plugin.settings import search_settings, unused_limits
@@ -85,7 +92,8 @@ def check_test(item: pytest.Function) -> None:
     if error is not None and not isinstance(error, _UNSUPPORTED):
         pytest.fail(error_as_text(error), pytrace=False)
     if error is not None:
-        result = Result(Extent.UNSUPPORTED, error_as_text(error))
+        lines = [error_as_text(error), *earlier_real_runs(item.config)]
+        result = Result(Extent.UNSUPPORTED, "\n".join(lines))
     if RETURNED in result.notes and not _has_examples(item):
         # pytest 8.4.0 lacks this class.
         kind = getattr(pytest, "PytestReturnNotNoneWarning", pytest.PytestWarning)
@@ -101,58 +109,101 @@ def check_test(item: pytest.Function) -> None:
 
 
 def _check(test: CheckedTest) -> Result:
-    """Check `test`. If it is marked and passes, keep the effects of one run if possible."""
+    """Check `test`. If it is marked and does not fail, leave its effects as plain pytest does."""
+    if not test.is_marked:
+        return _search(test)
+    hidden = real_fixtures.hidden_from(test.item)
     try:
-        if _has_examples(test.item):
-            result = _check_examples(test)
-        else:
-            result = _call(test, {}, partial(Search.result, keeps_effects=test.is_marked))
-    except BaseException as error:
-        # After another failure the session is red anyway.
-        if test.is_marked and (isinstance(error, _SKIPS) or test.item.get_closest_marker("xfail")):
-            report_losses(test.item, _open_losses(test, is_kept=False)[0])
+        result = _search_beside_real_fixtures(test)
+    except (HappysimError, pytest.exit.Exception):
         raise
-    if not test.is_marked or result.extent is Extent.UNKNOWN:
+    except (Exception, *_SKIPS) as error:
+        # After another failure the session is red anyway.
+        if isinstance(error, _SKIPS) or test.item.get_closest_marker("xfail"):
+            _leave_effects_without_pass(test, hidden)
+        raise
+    if result.extent is Extent.UNKNOWN:
         return result
-    losses, accepted = _open_losses(test, result.has_kept_effects)
-    report_losses(test.item, losses)
-    notes = [*accepted, *_teardown_doubts(test, result, losses)]
-    line = order_options.allows_line(is_marked=True)
-    if lines := [text for note in notes if note.waiver for text in doubt_lines(note, line)]:
-        return Result(Extent.UNKNOWN, "\n".join(lines))
+    notes = [] if result.extent is Extent.ONE_SCHEDULE else _teardown_doubts(test)
+    notes += _leave_effects(test, hidden)
+    if text := _doubts_in(notes):
+        return Result(Extent.UNKNOWN, text)
     return result._replace(notes=(*result.notes, *notes))
 
 
-def _open_losses(test: CheckedTest, is_kept: bool) -> tuple[list[Loss], list[Note]]:
-    """Return the lost changes of `test` that it does not accept, and notes on the others.
+def _search(test: CheckedTest) -> Result:
+    if _has_examples(test.item):
+        return _check_examples(test)
+    result: Result = _call(test, {}, partial(Search.result, keeps_effects=test.is_marked))
+    return result
 
-    Its seed of `random` is never among them, because this keeps it.
+
+def _search_beside_real_fixtures(test: CheckedTest) -> Result:
+    """Search `test`. If that may have failed for the real values of its fixtures, end those."""
+    names = real_fixtures.hidden_from(test.item)
+    if not names:
+        return _search(test)
+    test.has_real_fixtures = True
+    with suppress(FailsBesideRealFixtures, *_UNSUPPORTED), real_fixtures.setups_undone(test.item):
+        return _search(test)
+    test.has_real_fixtures = False
+    real_fixtures.tear_down(test.item)
+    vars(test).pop("left_behind", None)
+    test.left_behind.obstacle = f"its search needed the teardown of `{names[-1]}`"
+    return _search(test)
+
+
+def _leave_effects(test: CheckedTest, hidden: list[str]) -> list[Note]:
+    """Give `test` a real run if it has lost a change. Return the notes on what stays lost.
+
+    `hidden` are the fixtures of which its search has not seen the real values.
     """
-    if not _has_examples(test.item):  # Hypothesis restores the generator.
-        test.left_behind.keep_seed()
-    losses = test.left_behind.losses(is_kept)
+    left = test.left_behind
+    losses = sorted({*left.losses(), *map(loss_of_fixture, hidden)})
+    if not has_plain_run(test.item):  # So it has no effects there either.
+        losses = []
+    if not (left.obstacle or left.has_last_run):
+        left.obstacle = "its search has not ended"
     allows = test.options.get("allows") or ()
-    notes = {loss.name: answered(doubt_of(loss), allows) for loss in losses}
-    accepted = [note for note in notes.values() if not note.waiver]
-    return [loss for loss in losses if notes[loss.name].waiver], accepted
+    notes = [answered(_doubt_of(loss, left.obstacle), allows) for loss in losses]
+    if any(note.waiver for note in notes) and not left.obstacle:
+        run_for_real(test.item, losses)
+        return []
+    if not _has_examples(test.item):  # Hypothesis restores the generator.
+        left.keep_seed()
+    return notes
 
 
-def _teardown_doubts(test: CheckedTest, result: Result, losses: list[Loss]) -> list[Note]:
-    """Return a doubt for each teardown of a wider scope that misses effects of `test`."""
-    texts = {}
-    for name, loss in teardowns_that_miss(test.item, losses):
-        texts[name] = f"the teardown of `{name}` misses the changes of this test to `{loss.name}`"
-    is_all_seen = result.has_kept_effects and result.extent is Extent.ONE_SCHEDULE
+def _leave_effects_without_pass(test: CheckedTest, hidden: list[str]) -> None:
+    """Leave the effects of a `test` that skips or is expected to fail, or fail it with a doubt."""
+    if text := _doubts_in(_leave_effects(test, hidden)):
+        if expected := test.item.stash.get(xfailed_key, None):
+            test.item.stash[xfailed_key] = replace(expected, raises=())  # A doubt is unexpected.
+        conclude(test.item, Result(Extent.UNKNOWN, text), is_marked=True)
+
+
+def _doubt_of(loss: Loss, obstacle: str) -> Note:
+    text = f"the changes to `{loss.name}` could not be kept for later tests"
+    if obstacle:
+        text += f", and this test has no real run because {obstacle}"
+    return doubt(unexplored(text), loss.answer, waiver=loss.word, place=MARK)
+
+
+def _doubts_in(notes: list[Note]) -> str:
+    line = order_options.allows_line(is_marked=True)
+    return "\n".join(text for note in notes if note.waiver for text in doubt_lines(note, line))
+
+
+def _teardown_doubts(test: CheckedTest) -> list[Note]:
+    """Return a doubt for each check in a wider teardown, which sees one schedule of `test`."""
+    notes = []
     for definition in wider_fixtures(test.item, test.item._request._fixture_defs.values()):
         name = definition.argname
-        if checks_in_teardown(declared_function(definition)) and not is_all_seen:
-            check = f"the check in the teardown of the fixture `{name}`"
-            texts[name] = f"{check} misses effects of this test"
-    notes = []
-    for name, text in texts.items():
-        answer = "move that to a fixture with the scope of a function"
-        note = doubt(unexplored(text), answer, waiver=f"teardown:{name}", place=MARK)
-        notes.append(answered(note, test.options.get("allows") or ()))
+        if checks_in_teardown(declared_function(definition)):
+            text = f"the check in the teardown of the fixture `{name}` misses effects of this test"
+            answer = "move that to a fixture with the scope of a function"
+            note = doubt(unexplored(text), answer, waiver=f"teardown:{name}", place=MARK)
+            notes.append(answered(note, test.options.get("allows") or ()))
     return notes
 
 

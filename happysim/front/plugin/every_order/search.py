@@ -18,7 +18,7 @@ from happysim.front.plugin.every_order import order_options, real_servers
 from happysim.front.plugin.every_order.async_fixtures import repeats_fixtures
 from happysim.front.plugin.every_order.failures import Failure
 from happysim.front.plugin.every_order.inside_runs import ENDED, REJECTED, RETURNED, finds_no_server
-from happysim.front.plugin.every_order.last_run import run_and_keep, unchanged_fixtures, watching
+from happysim.front.plugin.every_order.last_run import LastRun, watching
 from happysim.front.plugin.every_order.lost_effects import LeftBehind
 from happysim.front.plugin.every_order.schedules import always_fails, has_one_schedule
 from happysim.front.plugin.every_order.stock_asyncio import passes_on_stock
@@ -69,6 +69,10 @@ class DiffersFromStock(ProgramError):
         self.failure = failure
 
 
+class FailsBesideRealFixtures(HappysimError):
+    """Raised if no run passes while fixtures have real values, which may be the cause."""
+
+
 @dataclass
 class CheckedTest:
     """A test with its options. All its searches and random runs share the limit `seconds`."""
@@ -76,11 +80,13 @@ class CheckedTest:
     item: pytest.Function
     options: dict[str, Any]
     is_marked: bool
+    # Whether its runs repeat the setup of fixtures whose real values earlier tests have used.
+    has_real_fixtures: bool = False
     _began: float = field(default_factory=time.perf_counter)
 
     @cached_property
     def left_behind(self) -> LeftBehind:
-        return LeftBehind(self.item)
+        return LeftBehind(self.item, self.options.get("allows") or ())
 
     @property
     def seconds_left(self) -> Any:
@@ -161,9 +167,13 @@ class Search:
         with patched(), watching(names, lambda: self._isolation):
             verdict, report = self._explore()
             if not isinstance(verdict, Broken):
-                result = self._result_of(verdict, report)
-                if keeps_effects and result.extent is not Extent.UNKNOWN:
-                    result = self._keep_effects(result)
+                try:
+                    result = self._result_of(verdict, report)
+                except (pytest.skip.Exception, pytest.xfail.Exception):
+                    self._run_last(None)
+                    raise
+                if result.extent is not Extent.UNKNOWN:
+                    self._run_last(result.extent if keeps_effects else None)
                 return result
         self._fail(replace(verdict, notes=()), None)
 
@@ -198,21 +208,34 @@ class Search:
             raise ProgramError(f"no run of {self.item.name} reached its end: {verdict.reason}")
         return Result(Extent.SAMPLED, verdict.reason, verdict.notes)
 
-    def _keep_effects(self, result: Result) -> Result:
-        """Run the test, which has passed, once more. Add to `result` what became of its effects."""
-        # A server forgets a run, and the last run would ignore these bounds.
-        is_bounded = any(self.options.get(name) for name in ("within", "assuming", "max_depth"))
-        if len(self.programs) > 1 or is_bounded:
-            return result
-        seconds = self.test.seconds_left
+    def _run_last(self, passed: Extent | None) -> None:
+        """Run a marked test once more, to keep its effects or to see if it may have a real run.
+
+        `passed` is the extent of its pass, or None if no effects can be kept.
+        """
+        if not self.test.is_marked:
+            return
         left = self.test.left_behind
+        if len(self.programs) > 1:
+            left.obstacle = "it uses a private server"
+            return
+        if self.programs[0].happysim_config.latency[0]:
+            left.obstacle = "it has a least `latency`"
+        # The last run ignores these bounds.
+        is_bounded = any(self.options.get(name) for name in ("within", "assuming", "max_depth"))
+        may_keep = passed is not None and not is_bounded
+        last = LastRun(self.item, self._isolation, left, self.test.seconds_left)
         with suppress(OutOfBudget):
-            if not repeats_fixtures(self.item):
-                is_kept = run_and_keep(self.item, self._isolation, seconds)
-                return result._replace(has_kept_effects=is_kept)
-            if left.fixtures_to_compare():
-                left.unchanged = unchanged_fixtures(self.item, self._isolation, seconds)
-        return result
+            if may_keep and not repeats_fixtures(self.item):
+                last.keep()
+            elif may_keep:
+                last.check()
+            else:
+                last.rehearse()
+            # The comparison sees one schedule, so a real run is better if there are more.
+            is_best = passed is Extent.ONE_SCHEDULE or left.obstacle
+            if may_keep and is_best and left.fixtures_to_compare():
+                last.compare_fixtures()
 
     @property
     def _isolation(self) -> Isolation:
@@ -272,12 +295,15 @@ class Search:
 
     def _fail(self, found: Broken, path: Path | None) -> NoReturn:
         """Shrink a counterexample, and raise its exception. `path` is the trace that led to it."""
+        is_expected = self.item.get_closest_marker("xfail") is not None
+        if self.test.has_real_fixtures and not (self._has_ended or is_expected):
+            raise FailsBesideRealFixtures
         config, found = self.item.config, replace(found, of=replace(found.of, name=self.item.name))
         if path is not None:
             found = replace(found, notes=(*found.notes, replay_note(path)))
         with self.traces.keeping(found):
             is_first = self.item.stash[FAILURE] is None  # Hypothesis tries many examples.
-            announces = is_first and not self.item.get_closest_marker("xfail")
+            announces = is_first and not is_expected
             seconds = self.test.options.get("seconds")
             verdict = reporter_of(config).shrunk(found, seconds, announces=announces)
             is_same = len(verdict.schedule) == len(found.schedule)
@@ -292,6 +318,9 @@ class Search:
                 self._compare_with_stock(verdict, failure)
         self.item.stash[FAILURE] = verdict
         record(self.item, Result(Extent.FAILED, headline=headline_of(verdict)))
+        if is_expected:  # The session may be green.
+            with patched():
+                self._run_last(None)
         failure.attach_to(failure.error)
         raise failure.error
 

@@ -57,7 +57,6 @@ class Result(NamedTuple):
     reason: str = ""
     notes: tuple[Note, ...] = ()
     headline: str = ""
-    has_kept_effects: bool = False
 
     @classmethod
     def of_all(cls, results: Sequence[Result]) -> Result:

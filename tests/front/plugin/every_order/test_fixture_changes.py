@@ -1,4 +1,4 @@
-"""A wider fixture that each run sets up is a doubt for later tests only if a test has changed it.
+"""A wider fixture that each run sets up is lost only if a test has changed it.
 
 Under plain pytest, `test_stale` fails and all other tests pass.
 """
@@ -176,11 +176,9 @@ READERS = {
     "config": ("config", 'assert config["size"] == 2'),
     "server": ("port", 'assert await ask(port, b"get") == 0'),
     "client": ("client", 'assert (await client.get("http://test/")).is_success'),
-    "web_server": ("visit", "assert (await visit()).is_success"),
     "task": ("add", "assert await add(0) == 0"),
     "undone": ("rows", "rows.append(1); await asyncio.sleep(0.001); assert rows.pop()"),
     "undone_by_a_fixture": ("rows, temporary_row", 'assert rows == ["bob"]'),
-    "filled_by_a_fixture": ("rows, filled", 'assert rows == ["ann"]'),
     "own_files": ("config, tmp_path", '(tmp_path / "log").touch()'),
     "monkeypatch": ("config, monkeypatch", 'monkeypatch.setenv("LOST_MODE", "on")'),
     "own_pool": ("own_pool", "assert await asyncio.wrap_future(own_pool.submit(abs, -1)) == 1"),
@@ -235,7 +233,9 @@ LEAKS = {
         'users(database) == [("ann",)]',
     ),
 }
-MARK = '@pytest.mark.every_order(budget=0.1, allows=["teardown:pool", "teardown:database"])'
+MARK = "@pytest.mark.every_order(budget=0.1)"
+# With this a test has no real run, so each loss is a doubt.
+EMULATED = "@pytest.mark.every_order(budget=0.1, latency=(0.00001, 0.1))"
 
 
 @pytest.fixture(autouse=True)
@@ -257,16 +257,24 @@ def both_ways(pytester, tests, mark=MARK):
 def test_a_fixture_that_is_left_as_it_was_is_no_doubt(pytester, fixtures, body):
     first = f"async def test_first(self, {fixtures}): {body}"
     tests = ["MARK", first, first.replace("test_first", "test_later")]
-    assert both_ways(pytester, tests, "@pytest.mark.every_order(budget=0.1)") == [{}, {}]
+    assert both_ways(pytester, tests, EMULATED) == [{}, {}]
 
 
 @pytest.mark.parametrize(("fixtures", "body", "later", "claim"), LEAKS.values(), ids=LEAKS)
-def test_a_leaked_change_is_a_doubt(pytester, fixtures, body, later, claim):
+def test_a_leaked_change_fails_a_later_test(pytester, fixtures, body, later, claim):
     first = f"async def test_first(self, {fixtures}): {body}"
     stale = f"async def test_stale(self, {later}): assert {claim}"
     plain, marked = both_ways(pytester, ["MARK", first, stale])
     assert list(plain) == list(marked) == ["test_stale"]
-    assert "could not be kept" in marked["test_stale"]
+    assert "doubt" not in marked["test_stale"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("fixtures", "body"), [leak[:2] for leak in LEAKS.values()], ids=LEAKS)
+def test_a_leaked_change_without_a_real_run_is_a_doubt(pytester, fixtures, body):
+    table = f"{FIXTURES}\nclass TestCase:\n {EMULATED}\n"
+    _, texts = run(pytester, f"{table} async def test_first(self, {fixtures}): {body}", "")
+    assert "could not be kept" in texts["test_first"]
 
 
 def test_a_change_on_a_rare_schedule_is_a_doubt(pytester):
@@ -274,20 +282,10 @@ def test_a_change_on_a_rare_schedule_is_a_doubt(pytester):
         "MARK",
         "async def test_first(self, rows):",
         " if random.randrange(8) == 5: rows.append(1)",
-        "async def test_later(self, rows): assert not rows",
     ]
     table = f"{FIXTURES}\nclass TestCase:\n" + "".join(f" {line}\n" for line in tests)
-    _, texts = run(pytester, table.replace("MARK", "@pytest.mark.every_order"), "")
-    assert "could not be kept" in texts["test_later"]
-
-
-def test_a_change_of_one_fixture_is_no_doubt_for_another(pytester):
-    tests = [
-        "MARK",
-        'async def test_first(self, config, port): await ask(port, b"add")',
-        "async def test_later(self, config): assert config",
-    ]
-    assert both_ways(pytester, tests) == [{}, {}]
+    _, texts = run(pytester, table.replace("MARK", EMULATED), "")
+    assert "give that fixture the scope of a function" in texts["test_first"]
 
 
 SEEDS = {

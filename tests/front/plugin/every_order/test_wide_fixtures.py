@@ -57,14 +57,16 @@ def test_passed_no_check(cleans):
     race(cleans)
 
 @pytest.mark.every_order
-def test_failed_effects_are_not_kept(raises):
+def test_failed_in_the_teardown(raises):
     raises.append(socket.socket())
+    raises[0].close()
 """
 
 
 def test_a_wider_fixture_whose_check_misses_a_run_is_a_doubt(pytester):
     pytester.makepyfile(TESTS)
     passed, _, failed = pytester.inline_run("-p", "no:cacheprovider").listoutcomes()
-    assert [report.head_line.split("_")[1] for report in passed] == ["passed"] * 4
+    assert [report.head_line.split("_")[1] for report in passed] == ["passed"] * 4 + ["failed"]
     assert [report.head_line.split("_")[1] for report in failed] == ["failed"] * 2
     assert 'allows=["teardown:asserts"]' in failed[0].longreprtext
+    assert failed[1].when == "teardown"

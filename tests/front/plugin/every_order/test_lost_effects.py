@@ -1,4 +1,4 @@
-"""A later test has a doubt if it can reach a change that a marked test could not keep."""
+"""A marked test whose changes no emulated run can keep has a real run, or else a doubt."""
 
 from __future__ import annotations
 
@@ -44,28 +44,13 @@ def folder(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def database():
-    return OPEN[0]
+    made = sqlite3.connect(":memory:", check_same_thread=False)
+    yield made
+    made.close()
 
 @pytest.fixture(scope="module")
 async def each_run():
     return []
-
-@pytest.fixture
-def drained():
-    global USERS
-    old, USERS = USERS, []
-    return old
-
-@pytest.fixture
-def clean():
-    USERS.clear()
-
-@pytest.fixture
-def fresh():
-    global USERS
-    USERS = []
-    app.JOBS = list()
-    app.POOL = app.Pool()
 
 @pytest.fixture
 def patched(monkeypatch):
@@ -77,44 +62,20 @@ def audit():
     assert not USERS
 
 @pytest.fixture
-def counted():
-    return len(USERS)
-
-@pytest.fixture
-def needs_users():
-    if not USERS:
-        pytest.skip()
-
-@pytest.fixture
 def stops():
     yield
     mock.patch.stopall()
-
-OPEN = [sqlite3.connect(":memory:", check_same_thread=False)]
 
 MARK
 {first}
 
 {later}
-
-def test_bystander(tmp_path):
-    assert app.double(2) == 4
-
-@pytest.mark.skip
-def test_skipped():
-    assert not USERS
 """
 APP = """
 JOBS = []
 
 class Pool:
     size = 0
-
-def double(number):
-    return 2 * number
-
-def count_jobs():
-    return len(JOBS)
 """
 ADDS = 'def test_first(): USERS.append("ann"); leave_a_thread()'
 NO_USER = "def test_later(): assert not USERS"
@@ -127,13 +88,12 @@ class Case(NamedTuple):
     first: str
     later: str
     options: str = ""
-    # Whether any code can reach it.
-    is_shared: bool = False
 
 
 CASES = {
     "list": Case("USERS", ADDS, NO_USER),
-    "marked later": Case("USERS", ADDS, f"@pytest.mark.every_order\n{NO_USER}"),
+    "marked later": Case("USERS", ADDS, f"MARK\n{NO_USER}"),
+    "teardown": Case("USERS", ADDS, "def test_later(audit): pass"),
     "rebound": Case(
         "MODE",
         "def test_first():\n global MODE\n MODE = time.sleep(1.1) or time.time()",
@@ -143,11 +103,6 @@ CASES = {
         "READY",
         "def test_first(): app.READY = True; leave_a_thread()",
         'def test_later(): assert not hasattr(app, "READY")',
-    ),
-    "through a function": Case(
-        "JOBS",
-        "def test_first(): app.JOBS.append(1); leave_a_thread()",
-        "def test_later():\n from app import count_jobs\n assert not count_jobs()",
     ),
     "class": Case(
         "Pool",
@@ -168,27 +123,6 @@ CASES = {
         "each_run",
         "async def test_first(each_run): each_run.append(1)",
         "async def test_later(each_run): assert not each_run",
-    ),
-    "dropped by a fixture": Case("USERS", ADDS, "def test_later(drained): assert not drained"),
-    "read before a reset": Case(
-        "USERS", ADDS, "def test_later(counted, clean): assert not counted"
-    ),
-    "read before an assignment": Case(
-        "USERS", ADDS, "def test_later(counted, fresh): assert not counted"
-    ),
-    "other name of an assigned list": Case(
-        "USERS", ADDS, "def test_later(fresh, users=USERS): assert not users"
-    ),
-    "skipped by a fixture": Case("USERS", ADDS, "def test_later(needs_users): assert False"),
-    "strict xfail": Case(
-        "USERS", ADDS, "@pytest.mark.xfail(strict=True)\ndef test_later(): assert USERS"
-    ),
-    "unittest": Case(
-        "USERS",
-        ADDS,
-        "class TestCase(unittest.TestCase):\n"
-        " def test_later(self): self.assertFalse(USERS)\n"
-        " def test_other_method(self): pass",
     ),
     "cache": Case(
         "registry",
@@ -226,32 +160,22 @@ CASES = {
         "environ",
         '@few\n@given(st.booleans())\ndef test_first(flag): os.environ["LOST_MODE"] = "on"',
         'def test_later(): assert os.path.expandvars("$LOST_MODE") != "on"',
-        is_shared=True,
-    ),
-    "file": Case(
-        "files",
-        'def test_first(): open("cache", "w").close()',
-        'def test_later(): assert not os.path.exists("cache")',
-        is_shared=True,
     ),
     "working folder": Case(
         "cwd",
         'def test_first(): os.chdir(".."); leave_a_thread()',
         'def test_later(): assert os.path.exists("app.py")',
-        is_shared=True,
     ),
     "logger beside caplog": Case(
         "logging",
         "def test_first(caplog):\n"
         ' logging.getLogger(os.environ["LOGGER"]).disabled = True; leave_a_thread()',
         'def test_later(): assert not logging.getLogger(os.environ["LOGGER"]).disabled',
-        is_shared=True,
     ),
     "patch": Case(
         "wrap",
         "def test_first(): textwrap.wrap = list; leave_a_thread()",
         'def test_later(): assert textwrap.wrap("ab") == ["ab"]',
-        is_shared=True,
     ),
 }
 
@@ -260,7 +184,6 @@ def run_session(pytester, first, later, mark):
     pytester.makepyfile(app=APP)
     pytester.syspathinsert()
     table = SESSION.format(first=first, later=later).replace("MARK", mark)
-    table += "\ndef test_closes(): OPEN[0].close()"
     with (
         mock.patch.dict(os.environ, LOGGER=str(uuid4())),
         mock.patch.object(textwrap, "wrap", textwrap.wrap),
@@ -270,23 +193,71 @@ def run_session(pytester, first, later, mark):
 
 
 def failed_in(outcomes):
-    return {name for name, outcome in outcomes.items() if outcome == "failed"} - {"test_closes"}
+    return {name for name, outcome in outcomes.items() if outcome == "failed"}
 
 
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)
-def test_a_later_test_that_plain_pytest_fails_has_a_doubt_whose_line_answers_it(pytester, case):
-    mark = f"@pytest.mark.every_order({case.options} allows=[])"
-    outcomes, texts = run_session(pytester, case.first, case.later, mark)
-    assert failed_in(outcomes) == {"test_later", *["test_bystander"] * case.is_shared}
-    answer = re.search(r"pass (allows=.*) to every_order of test_first", texts["test_later"])
-    assert answer[1] == f'allows=["state:{case.name}"]'
-
-    answered, _ = run_session(
-        pytester, case.first, case.later, mark.replace("allows=[]", answer[1])
-    )
-    assert not failed_in(answered)
+def test_a_later_test_fails_as_in_plain_pytest_unless_the_loss_is_accepted(pytester, case):
     plain, _ = run_session(pytester, case.first, case.later, "")
     assert failed_in(plain) == {"test_later"}
+    mark = f"@pytest.mark.every_order({case.options} allows=[])"
+    marked, texts = run_session(pytester, case.first, case.later, mark)
+    assert marked == plain
+    assert "doubt" not in texts["test_later"]
+    accepts = mark.replace("[]", f'["state:{case.name}"]')
+    assert not failed_in(run_session(pytester, case.first, case.later, accepts)[0])
+
+
+# By the reason for which they have no real run.
+DOUBTS = {
+    "it would take over 10 s": Case("USERS", f"{ADDS}; time.sleep(3600)", NO_USER),
+    "it would take over": Case(
+        "USERS", f"@pytest.mark.xfail\n{ADDS}; time.sleep(3600); 1 / 0", NO_USER
+    ),
+    "it would take": Case("USERS", f"{ADDS}; time.sleep(3600); pytest.skip()", NO_USER),
+    "it would": Case(
+        "each_run",
+        "async def test_first(each_run): each_run.append(1); await asyncio.sleep(3600)",
+        "",
+    ),
+    "it changes /": Case(
+        "files",
+        'def test_first(): open("cache", "w").close()',
+        'def test_later(): assert not os.path.exists("cache")',
+    ),
+    "it connects to port": Case(
+        "USERS",
+        f"{ADDS}; assert is_refused()\n"
+        "with socket.create_server(('127.0.0.1', 0)) as unused: ADDRESS = unused.getsockname()\n"
+        "def is_refused():\n with socket.socket() as made: return made.connect_ex(ADDRESS)",
+        NO_USER,
+    ),
+    "it has a least `latency`": Case("USERS", ADDS, NO_USER, "latency=(1, 2),"),
+    "the fixture `table` may change an older database": Case(
+        "table",
+        "async def test_first(table): table.append(1)",
+        "@pytest.fixture(scope='module')\n"
+        "async def table(database): database.execute('create table users (name)'); return []",
+    ),
+    "the fixture `spool` may change an older folder": Case(
+        "spool",
+        "async def test_first(spool): spool.append(1)",
+        "@pytest.fixture(scope='module')\n"
+        "async def spool(folder): (folder / 'new').mkdir(); return []",
+    ),
+}
+
+
+@pytest.mark.parametrize(("reason", "case"), DOUBTS.items(), ids=DOUBTS)
+def test_a_test_without_a_real_run_has_a_doubt_whose_line_answers_it(pytester, reason, case):
+    mark = f"@pytest.mark.every_order({case.options} allows=[])"
+    outcomes, texts = run_session(pytester, case.first, case.later, mark)
+    assert failed_in(outcomes) == {"test_first"}
+    assert reason in " ".join(texts["test_first"].split())
+    words = re.findall(r'allows=\["(.*)"\]', texts["test_first"])
+    assert f"state:{case.name}" in words
+    _, texts = run_session(pytester, case.first, case.later, mark.replace("[]", repr(words)))
+    assert not texts
 
 
 HARMLESS = {
@@ -317,57 +288,55 @@ HARMLESS = {
     "random folder": "def test_first(): tempfile.mkdtemp()",
     "new folder of pytest": "def test_first(tmp_path_factory):\n"
     " tmp_path_factory.mktemp('own'); leave_a_thread()",
-    "out of reach": "def test_first(shared): shared.append(1); leave_a_thread()",
 }
 
 
 @pytest.mark.parametrize("first", HARMLESS.values(), ids=HARMLESS)
-def test_a_loss_that_no_later_test_can_see_is_no_doubt(pytester, first):
+def test_a_change_that_does_not_outlive_its_test_needs_no_real_run(pytester, first):
     later = "def test_later(folder): assert [USERS, MODE, app.Pool.size] == [[], 'real', 0]"
-    _, texts = run_session(pytester, first, later, "@pytest.mark.every_order")
+    mark = "@pytest.mark.every_order(latency=(1, 2))"  # A loss would be a doubt.
+    _, texts = run_session(pytester, first, later, mark)
     assert not texts
 
 
-@pytest.mark.parametrize("mark", ["", "@pytest.mark.every_order"])
-def test_a_fixture_that_clears_the_container_erases_the_loss(pytester, mark):
-    later = f"{mark}\ndef test_resets(clean, counted): assert not counted\n{NO_USER}"
-    _, texts = run_session(pytester, ADDS, later, "@pytest.mark.every_order")
-    assert not texts
-
-
-@pytest.mark.parametrize("mark", ["", "@pytest.mark.every_order"])
-def test_a_fixture_that_assigns_the_global_erases_the_loss(pytester, mark):
-    first = f"{ADDS}; app.JOBS = [1]; app.POOL = 1"
-    later = f"{mark}\ndef test_resets(fresh, counted): assert not counted + app.count_jobs()"
-    later += "\ndef test_later(): assert app.POOL.size == len(USERS) == app.count_jobs()"
-    _, texts = run_session(pytester, first, later, "@pytest.mark.every_order")
-    assert not texts
-
-
-def test_the_teardown_of_a_fixture_that_only_an_earlier_test_uses_is_a_doubt(pytester):
-    first = f"def test_earlier(audit): pass\n@pytest.mark.every_order\n{ADDS}"
-    _, texts = run_session(pytester, first, "", "")
-    assert 'allows=["teardown:audit"]' in texts["test_first"]
-
-
-def test_the_doubt_of_a_fixture_that_each_run_sets_up_names_its_scope(pytester):
-    case = CASES["fixture of each run"]
-    _, texts = run_session(pytester, case.first, case.later, "@pytest.mark.every_order")
-    assert "give that fixture the scope of a function" in texts["test_later"]
-
-
-def test_a_test_that_fails_without_the_lost_change_names_it(pytester):
-    pytester.makepyfile(app=APP)
+def test_a_failure_of_the_real_run_says_how_to_skip_it(pytester):
     pytester.makepyfile("""
-        import pytest, app
+        import pytest
+        from happysim.sandbox.intercept import here
+
+        USERS = []
 
         @pytest.mark.every_order(max_depth=50)
         def test_first():
-            app.JOBS.append(1)
-
-        def test_later():
-            assert app.JOBS
+            USERS.append(1)
+            assert here.sandbox
     """)
     result = pytester.runpytest("-p", "no:cacheprovider")
-    result.assert_outcomes(passed=1, failed=1)
-    result.stdout.fnmatch_lines(["doubt: the changes of test_first to `JOBS` could not be kept*"])
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(['*in the test\'s real run*allows=?"state:USERS"?*'])
+
+
+def test_a_test_that_cannot_use_what_a_real_run_has_left_names_that(pytester):
+    first = "def test_first(): USERS.extend(socket.socketpair())"
+    later = "MARK\ndef test_later(): USERS[0].send(b'a')\n"
+    later += "def test_closes(): [end.close() for end in USERS]"
+    _, texts = run_session(pytester, first, later, "@pytest.mark.every_order")
+    assert 'test_first has left that, pass allows=["state:USERS"]' in texts["test_later"]
+
+
+def test_a_setup_that_cannot_be_repeated_beside_the_real_value_is_a_doubt(pytester):
+    first = """
+@pytest.fixture(scope="module")
+async def spool(folder):
+    (folder / "new").mkdir()
+    yield
+    (folder / "new").rmdir()
+
+async def test_first(spool): pass"""
+    later = "@pytest.mark.every_order(allows=[])\nasync def test_later(spool): pass\n"
+    later += "async def test_last(spool): pass"
+    _, texts = run_session(pytester, first, later, "")
+    assert list(texts) == ["test_later"]
+    assert 'allows=["state:spool"]' in texts["test_later"]
+    _, texts = run_session(pytester, first, later.replace("[]", '["state:spool"]'), "")
+    assert not texts
