@@ -177,6 +177,8 @@ class Guards:
                 return self._of_count(count, limit - isinstance(sign, ast.Lt))
             case ast.Compare(count, [ast.Eq()], [other]) if _are_distinct(count, other):
                 return self._of_count(count, 1)
+            case ast.Compare(items, [ast.Eq()], [other]) if _is_sorted_copy(other, items):
+                return self._at(items, "nonempty")
         return self._in_helpers(test, Guards.of_checks)
 
     def _of_failure(self, test: ast.expr) -> Triggers:
@@ -347,6 +349,12 @@ def _are_distinct(first: ast.expr, second: ast.expr) -> bool:
                 if ast.unparse(made) == f"set({ast.unparse(items)})":
                     return True
     return False
+
+
+def _is_sorted_copy(copy: ast.expr, items: ast.expr) -> bool:
+    """Return whether `copy` is `sorted(items)` or `sorted(set(items))`."""
+    text = ast.unparse(items)
+    return ast.unparse(copy) in (f"sorted({text})", f"sorted(set({text}))")
 
 
 def _excludes_empty(sign: ast.cmpop, limit: object) -> bool:

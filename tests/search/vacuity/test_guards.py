@@ -174,6 +174,11 @@ def with_nested_helpers(world):
         assert node.log
 
 
+def in_order(world):
+    log = world["a"].log
+    return log == sorted(log) or f"the log is {log}"
+
+
 def above_zero(world):
     if len(world["a"].log) > 0:
         assert world["a"].term == 2
@@ -198,6 +203,7 @@ LACKS = {
     asserted_in_method: "`self.leads()` was never true",
     delegated: "`leader_count(world)` was always 0",
     with_nested_helpers: ROLE,
+    in_order: "`log` was always empty",
     above_zero: "`world['a'].log` was always empty",
 }
 
