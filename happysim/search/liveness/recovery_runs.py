@@ -14,10 +14,9 @@ from happysim.search.liveness.walk import Lasso
 from happysim.search.property_checker import Finding
 from happysim.search.runs.work import BUDGET_STUCK
 from happysim.search.schedule import follow_under
-from happysim.spec.liveness.fairness import Liveness, eventual_synchrony
 from happysim.spec.liveness.recovery_search import RecoverySearch, recoveries_in
 from happysim.spec.liveness.stall import maybe_stuck
-from happysim.spec.property import Property, Sort
+from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.run_rules import UNTIMED
 from happysim.spec.search_size import Unit
@@ -37,8 +36,7 @@ class RecoveryRuns:
     ) -> None:
         self.search, self.prop = search, prop
         self.found, self.handlers = dict[Property, Verdict](), dict[str, bool]()
-        liveness = replace(Liveness.of(eventual_synchrony()), when=lambda world: True)
-        goal = replace(recovery.goal, sort=Sort.EVENTUALLY, liveness=liveness)
+        goal = recovery.as_liveness()
         bounds = replace(search.bounds, history=search.history)
         limit = ProbeLimit(bounds.budget)
         # A checkpoint replays the steps of the search's tables, so these runs have their own.

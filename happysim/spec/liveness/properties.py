@@ -115,7 +115,7 @@ def every_call_is_answered(
 
 @explained
 def recovers(
-    scenario: ScenarioLike, *, calm_worlds: int = 2000, **arguments: Any
+    scenario: ScenarioLike, *, calm_worlds: int = 2000, fair: Fair = (), **arguments: Any
 ) -> Callable[[Callable[[World], Answer]], Property]:
     """Declare that from every state, some fault-free run makes `function(world)` true.
 
@@ -132,14 +132,25 @@ def recovers(
     Args:
         scenario: The scenario, as for `always`.
         calm_worlds: The most states to visit when looking for one such run.
+        fair: `unfair("write")` keeps that action out of those runs, because users may stop, and
+            `weakly_fair("gossip")` says that it never stops. `"client invoke"` names the calls of
+            that script. Without a rule, a recovery that needs an endless action is a doubt.
         arguments: Keyword arguments for the scenario.
     """
     if isinstance(calm_worlds, bool) or not isinstance(calm_worlds, int) or calm_worlds < 1:
         raise PropertyError(f"recovers(calm_worlds={calm_worlds!r}): give a whole number above 0")
+    rules = Liveness.of(fair).rules
+    for rule in rules:
+        if rule.how not in ("unfair", "weakly_fair") or not rule.steps:
+            raise PropertyError(
+                f"recovers(fair={rule}): give unfair(...) or weakly_fair(...) with the name of an "
+                "action; for any other fairness, use @eventually or @leads_to"
+            )
     stated = always(scenario, **arguments)
 
     def recovering(function: Callable[[World], Answer]) -> Property:
-        runs = RecoverySearch(replace(stated(function), is_condition=True), calm_worlds)
+        goal = replace(stated(function), is_condition=True)
+        runs = RecoverySearch(goal, calm_worlds, rules=rules)
 
         @wraps(function)
         def gets_there(world: World) -> bool | str:

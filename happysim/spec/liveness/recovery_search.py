@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -12,6 +12,7 @@ from itertools import cycle, islice
 from weakref import WeakKeyDictionary
 
 from happysim.content.plain_text import count_of
+from happysim.model.actions import action_name
 from happysim.model.choice import REPAIRS, Choice, Kind
 from happysim.model.raised import Raised
 from happysim.sandbox.function_marks import FunctionMark
@@ -25,12 +26,13 @@ from happysim.spec.continuation_rule import (
 )
 from happysim.spec.liveness.continuation import Ending, Start
 from happysim.spec.liveness.dead_states import DeadStates, Trial
-from happysim.spec.liveness.fairness import Duty
+from happysim.spec.liveness.fairness import Duty, Fairness, Liveness, eventual_synchrony
 from happysim.spec.liveness.stall import Stall, Suspicion
 from happysim.spec.liveness.timed_continuation import timed_start
 from happysim.spec.memoization.memoized_property import MemoizedProperty
-from happysim.spec.property import Property, PropertyError
+from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.property_marks import PARTS
+from happysim.step.process import NodeProcess
 from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import Move
 from happysim.worlds.tables.surcharges import SMALL_CALL
@@ -70,11 +72,19 @@ class _Results:
 class RecoverySearch:
     """Searches for fault-free runs to `goal`, visiting at most `worlds_max` states each time.
 
-    It tries a timed run after the first `nearby` of them.
+    It tries a timed run after the first `nearby` of them. No run takes an action or a call of a
+    script that the `rules` make unfair.
     """
 
-    def __init__(self, goal: Property, worlds_max: int, nearby: int = _NEARBY) -> None:
+    def __init__(
+        self,
+        goal: Property,
+        worlds_max: int,
+        nearby: int = _NEARBY,
+        rules: tuple[Fairness, ...] = (),
+    ) -> None:
         self.goal, self.worlds_max = goal, worlds_max
+        self.rules = rules
         self._nearby = nearby
         self._results: WeakKeyDictionary[Tables, _Results] = WeakKeyDictionary()
         # These keep their tables alive, so only the latest are kept.
@@ -82,7 +92,35 @@ class RecoverySearch:
         self._budget: Budget | None = None
 
     def __reduce__(self) -> tuple[object, ...]:
-        return RecoverySearch, (self.goal, self.worlds_max, self._nearby)
+        return RecoverySearch, (self.goal, self.worlds_max, self._nearby, self.rules)
+
+    def as_liveness(self) -> Property:
+        """Return the stronger property that every timely run reaches the goal from each state."""
+        liveness = Liveness((eventual_synchrony(), *self.rules), when=lambda world: True)
+        return replace(self.goal, sort=Sort.EVENTUALLY, liveness=liveness)
+
+    def _may_take(self, step: Choice) -> bool:
+        if step.kind not in (Kind.ACT, Kind.INVOKE):
+            return True
+        word = action_name(step.what) if step.kind is Kind.ACT else step.kind.value
+        names = {word, f"{step.node} {word}"}
+        hows = [rule.how for rule in self.rules if not names.isdisjoint(rule.steps)]
+        return hows[-1:] != ["unfair"]
+
+    def _check_rules(self, tables: Tables) -> None:
+        """Reject a name in the rules that is not an action, or the calls of a script."""
+        known: set[str] = set()
+        for name, process in zip(tables.names, tables.processes, strict=True):
+            words = [Kind.INVOKE.value]
+            if isinstance(process, NodeProcess):
+                words = [*process.kind.happysim_handlers.actions]
+            known.update(words, (f"{name} {word}" for word in words))
+        for rule in self.rules:
+            if unknown := [name for name in rule.steps if name not in known]:
+                raise PropertyError(
+                    f"{self.goal.name}: {rule}: the scenario has no action {unknown[0]!r}; for "
+                    "@recovers, name an action, or the calls of a script as in 'client invoke'"
+                )
 
     def renew(self) -> None:
         """Discard the cached steps, which keep the tables of a search alive."""
@@ -189,7 +227,7 @@ class RecoverySearch:
         goal = self.goal
         dead, memoized = self._timed_runs_in(first.tables)
         dead.steps.spend = partial(_charge, first.tables)
-        futures = _Futures(first, dead.steps.rule)
+        futures = _Futures(first, dead.steps.rule, self._may_take)
         worlds = futures.worlds()
 
         def finds_goal(count: int) -> bool:
@@ -261,7 +299,9 @@ class RecoverySearch:
         if self._timed is None or self._timed[0].steps.tables is not tables:
             memoized = MemoizedProperty(self.goal.name, partial(self.goal.ask, self.goal.function))
             rule = ContinuationRule.of(tables)
-            self._timed = DeadStates(rule, "once", lambda _: Duty(), True), memoized
+            self._check_rules(tables)
+            dead = DeadStates(rule, "once", lambda step: Duty(self._may_take(step)), True)
+            self._timed = dead, memoized
         return self._timed
 
 
@@ -340,7 +380,7 @@ def _repaired(first: World, rule: ContinuationRule) -> list[tuple[World, tuple[C
 
 
 class _Futures:
-    """The states that continuations from `first` can reach under `rule`.
+    """The states that continuations from `first` can reach under `rule`, if it `may_take` a step.
 
     Attributes:
         before: The parent of each state that was generated.
@@ -348,7 +388,10 @@ class _Futures:
         ruled_out: The steps that the assumption has disabled.
     """
 
-    def __init__(self, first: World, rule: ContinuationRule) -> None:
+    def __init__(
+        self, first: World, rule: ContinuationRule, may_take: Callable[[Choice], bool]
+    ) -> None:
+        self._may_take = may_take
         self._first = first
         self._rule = rule
         self.before: dict[_Numbers, _Numbers | None] = {first.numbers: None}
@@ -374,6 +417,8 @@ class _Futures:
             done.add(number)
             yield world
             for choice, slot, move in fault_free_steps(world):
+                if not self._may_take(choice):
+                    continue
                 if raised := _raised_by(move):
                     self.exceptions.append(raised)
                     continue

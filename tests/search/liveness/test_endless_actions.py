@@ -7,10 +7,12 @@ import pytest
 from happysim import (
     Faults,
     Node,
+    Script,
     Timing,
     World,
     action,
     bfs,
+    call,
     check,
     eventual_synchrony,
     eventually,
@@ -20,6 +22,9 @@ from happysim import (
     message,
     monitor,
     on,
+    recovers,
+    remote,
+    simulated,
     unfair,
     uniform,
     weakly_fair,
@@ -27,6 +32,7 @@ from happysim import (
 from happysim.sandbox import watchdog
 from happysim.search.stages import follow_up_limits, users_may_stop
 from happysim.search.stages.follow_up_limits import LimitReached
+from happysim.spec.property import PropertyError
 from happysim.testing import verify
 from tests.support.kernels import one_kernel
 from tests.support.tables import slow_case
@@ -226,3 +232,133 @@ def test_there_is_no_proof_if_this_search_cannot_end(monkeypatch):
     monkeypatch.setattr(users_may_stop, "limited", run_out_of_memory)
     assert check(prop).is_sampled
     verify(prop)
+
+
+@pytest.mark.parametrize(
+    "timing", [None, slow_case(Timing(latency=(0.001, 0.01)))], ids=["untimed", "timed"]
+)
+@pytest.mark.parametrize(
+    ("office", "drops", "advice"),
+    [(SendsOnce, 1, "unfair('reprice')"), (Repeats, 1, ""), slow_case(InTwoSteps, 0, "")],
+)
+def test_recovers_names_an_action_that_hides_a_lost_message(office, drops, advice, timing):
+    prop = recovers(shop, office=office, drops=drops, timing=timing)(is_current)
+    assert advice_on(prop) == advice
+
+
+def test_recovers_takes_both_answers():
+    assert check(recovers(shop, fair=unfair("reprice"))(is_current), max_worlds=60).broken
+    assert advice_on(recovers(shop, fair=weakly_fair("reprice"))(is_current)) == ""
+    assert advice_on(recovers(shop, fair=unfair("reprice"), office=Repeats)(is_current)) == ""
+
+
+def test_recovers_rejects_a_rule_that_it_would_ignore():
+    with pytest.raises(PropertyError, match="no action 'reprize'"):
+        check(recovers(shop, fair=unfair("reprize"))(is_current), max_worlds=60)
+    with pytest.raises(PropertyError, match="use @eventually"):
+        recovers(shop, fair=eventual_synchrony())
+
+
+def test_recovers_may_ask_whether_a_user_can_still_do_something():
+    def has_even_price(world):
+        return is_current(world) and world["till"].edition % 2 == 0
+
+    assert advice_on(recovers(shop, office=Repeats)(has_even_price)) == ""
+
+
+def test_recovers_may_need_a_step_that_a_user_takes_once():
+    class Resets(SendsOnce):
+        has_lost: bool = False
+
+        def on_restart(self, host):
+            self.has_lost = True
+
+        @action(when=lambda self: self.has_lost)
+        def restore(self, host):
+            self.has_lost = False
+
+    world = World.of(Resets("office"), Till("till"), faults=Faults(crashes=1))
+    prop = recovers(world)(lambda world: world["office"].is_up and not world["office"].has_lost)
+    assert advice_on(prop) == ""
+
+
+@pytest.mark.parametrize(
+    ("office", "fair", "advice"),
+    [
+        (SendsOnce, "weak", "unfair('reprice')"),
+        (SendsOnce, unfair("reprice"), "unfair('reprice')"),
+        (SendsOnce, weakly_fair("reprice"), ""),
+        (Repeats, "weak", ""),
+    ],
+)
+def test_a_simulation_names_the_action(office, fair, advice):
+    declare = eventually(shop, fair=fair, office=office)
+    prop = declare(lambda world: is_current(world) and world["till"].edition > 0)
+    verdict = check(prop, by=simulated(runs=2, until=20))
+    answers = [note.answer for note in verdict.notes if "coming" in note]
+    assert not verdict.broken
+    assert [answer.split()[1] for answer in answers] == advice.split()
+
+
+class Desk(Office):
+    is_open: bool = False
+
+    @remote
+    def reprice(self, host):
+        self.publish(host)
+
+    @remote
+    def toggle(self, host):
+        self.is_open = not self.is_open
+
+
+class RepeatingDesk(Desk):
+    def on_start(self, host):
+        host.set_timer("repeat", seconds=1)
+
+    @on.timer("repeat")
+    def repeat(self, host):
+        host.send("till", Price(self.edition))
+        self.on_start(host)
+
+
+def reprices():
+    while True:
+        yield call("office", Desk.reprice())
+
+
+def reprices_often():
+    for _ in range(100):
+        yield call("office", Desk.reprice())
+
+
+def opens_and_closes():
+    while True:
+        yield call("office", Desk.toggle())
+        yield call("office", Desk.toggle())
+
+
+def scripted(script=reprices, office=Desk):
+    faults = Faults(drops=1, droppable=("office", "till"))
+    return World.of(office("office"), Till("till"), Script("clerk", script), faults=faults)
+
+
+def test_an_endless_script_is_named():
+    answer = unfair("clerk invoke")
+    assert advice_on(follows().over(scripted)) == str(answer)
+    assert advice_on(recovers(scripted)(is_current)) == str(answer)
+    assert check(follows(answer).over(scripted), max_worlds=5000).broken
+    assert check(recovers(scripted, fair=answer)(is_current), max_worlds=60).broken
+    assert advice_on(follows(weakly_fair("clerk invoke")).over(scripted)) == ""
+
+
+def test_a_script_is_not_named_if_it_ends_or_a_timer_repairs():
+    assert advice_on(follows().over(scripted, script=reprices_often)) == ""
+    assert advice_on(follows().over(scripted, office=RepeatingDesk)) == ""
+
+
+def test_a_script_is_not_named_for_the_call_that_finishes_its_work():
+    declare = leads_to(
+        scripted, lambda world: True, fair=eventual_synchrony(), script=opens_and_closes
+    )
+    assert advice_on(declare(lambda world: not world["office"].is_open)) == ""
