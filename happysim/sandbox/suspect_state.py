@@ -7,6 +7,7 @@ the last, and some between. A call that then has another result depends on that 
 
 from __future__ import annotations
 
+import sys
 from builtins import id  # A check for determinism replaces the builtin.
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
@@ -14,6 +15,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from operator import is_
 from typing import Any, NamedTuple
+from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c
 from happysim.sandbox.named_places import AttributeNames, MutatedResults, Walk
@@ -47,6 +49,7 @@ _VERSIONS_MAX = 8
 _RESTORED_ITEMS_MAX = 2_000_000
 # The newest protocol under which buffers give their data as plain bytes.
 _PICKLE_PROTOCOL = 4
+_WEAK_DICTS = (WeakKeyDictionary, WeakValueDictionary)
 _Look = Callable[[], Any]
 
 
@@ -105,6 +108,8 @@ class _Version:
         kind = type(value)
         if kind in CODE or issubclass(kind, type):
             return True
+        if issubclass(kind, _WEAK_DICTS):  # Their module is ignored.
+            return False
         return state_reader_of(value) is None and is_ignored(kind.__module__, self._ownership)
 
     def _add_object(self, place: Place, value: Any) -> list[Any]:
@@ -116,6 +121,14 @@ class _Version:
         if is_iterator(kind) or hasattr(kind, "getstate") or hasattr(kind, "tobytes"):
             self._add_part(place, lambda: [summary_of(value, self._ownership)], None)
             return []
+        if _is_hash(kind):
+            self._add_part(place, lambda: [_digest_of(value)], None)
+            return []
+        if issubclass(kind, _WEAK_DICTS):
+            entries = dict(value.items())
+            restore = partial(_restore_entries, value, entries)
+            self._add_part(place, lambda: _items_in(dict(value.items())), restore)
+            return _items_in(entries)
         if issubclass(kind, dict | list | set | deque):
             self._add_part(place, partial(_items_in, value), saved_contents(value))
             return _items_in(value)
@@ -259,6 +272,21 @@ def _may_change_in_c(kind: type) -> bool:
     """Return whether the objects of `kind` have data in C, and are not hashed by that data."""
     hash_function: object = kind.__hash__
     return hash_function in (None, object.__hash__) and base_in_c(kind) is not object
+
+
+def _is_hash(kind: type) -> bool:
+    """Return whether `kind` is a hash of the standard library, which reading does not change."""
+    return kind.__module__ in sys.stdlib_module_names and hasattr(kind, "hexdigest")
+
+
+def _digest_of(hashed: Any) -> Any:
+    # A hash of variable length, such as SHAKE, has the size 0.
+    return hashed.digest() if hashed.digest_size else hashed.digest(16)
+
+
+def _restore_entries(mapping: Any, entries: dict[Any, Any]) -> None:
+    mapping.clear()
+    mapping.update(entries)
 
 
 def _pickled_state(value: Any) -> list[Any] | None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import hashlib
 import importlib
 import io
 import ipaddress
@@ -17,6 +18,7 @@ import re
 import string
 import sys
 import threading
+import weakref
 from unittest.mock import Mock
 
 import pytest
@@ -369,3 +371,28 @@ def test_a_property_may_count_its_calls_collect_states_and_cache():
     assert check(always(phases)(collects)).holds
     assert set(states) == set(range(7))
     assert calls == len(states) < 50
+
+
+@pytest.mark.parametrize(
+    ("kind", "entry"),
+    [(weakref.WeakValueDictionary, ("key", Mock)), (weakref.WeakKeyDictionary, (Mock, "value"))],
+)
+def test_a_weak_dictionary_is_an_error_only_if_a_result_depends_on_it(kind, entry):
+    shared = kind()
+    with pytest.raises(DeterminismError, match="shared"):
+        check_with(lambda step: step == 30 and shared.update([entry]), lambda: not shared, steps=31)
+    shared.clear()
+    assert check_with(lambda step: shared.update([entry]), lambda: shared.setdefault(*entry)).holds
+
+
+@pytest.mark.parametrize("make", [hashlib.sha256, hashlib.blake2b])
+def test_a_hash_is_an_error_only_if_a_result_depends_on_its_change(make):
+    shared = make()
+    first = shared.digest()
+    assert check_with(lambda step: shared.copy().update(b"a"), lambda: shared.digest()).holds
+    with pytest.raises(DeterminismError, match="shared"):
+        check_with(
+            lambda step: step == 30 and shared.update(b"a"),
+            lambda: shared.digest() == first,
+            steps=31,
+        )
