@@ -234,6 +234,8 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
             _loaded("plugin.every_order.real_servers").redirect(mark.kwargs, item)
     elif plugin := sys.modules.get("happysim.front.plugin.every_order.async_fixtures"):
         plugin.evict_placeholders(item)
+        if guards := sys.modules.get("happysim.front.plugin.every_order.real_guard"):
+            guards.lift_for(item)
 
 
 @pytest.hookimpl(wrapper=True)

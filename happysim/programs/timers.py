@@ -51,6 +51,7 @@ class TimedLoop(asyncio.BaseEventLoop):
         self.clock = Clock(self)
         self.pending: dict[int, tuple[Pending, Any]] = {}
         self.expected = 0
+        self.has_set_timer = False
         # Whether a timer may fire, or something arrive, before any time passes.
         self.may_fire = self.may_arrive = False
         # Handles for the start of the next turn, each with the number that orders it there.
@@ -169,6 +170,7 @@ class TimedLoop(asyncio.BaseEventLoop):
         `payload` has the callback handles to run then, or is the thread to resume.
         """
         self.expected += 1
+        self.has_set_timer |= what.is_timer
         self.pending[self.expected] = what, payload
         if not what.least:
             self.may_fire |= what.is_timer

@@ -59,6 +59,13 @@ def _bound_to(is_datagram: bool, port: Port) -> int | None:
     return None
 
 
+def listening_address(is_datagram: bool, port: Port) -> Any:
+    """Return the address of the real socket of this process that listens on `port`, or None."""
+    descriptor = _bound_to(is_datagram, port)
+    facts = None if descriptor is None else _facts_of(descriptor)
+    return facts and facts.address
+
+
 def _other_thread() -> threading.Thread | None:
     """Return a real thread that may be serving a socket."""
     for each in threading.enumerate():

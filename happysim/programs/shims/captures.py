@@ -13,6 +13,7 @@ import os
 import sys
 import threading
 import warnings
+from collections import deque
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -22,7 +23,7 @@ from happysim.programs.frames import logged_stack
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.shims.log_setup import is_called_by_user
 from happysim.programs.shims.time_and_random import ProgramSandbox
-from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.output import detach_wrappers
 from happysim.sandbox.virtual_system import WALL_START
 
@@ -48,6 +49,27 @@ def isolate_fixture(sandbox: ProgramSandbox, fixture: Any) -> None:
     handler = fixture.handler
     _copy_attributes(sandbox, handler, "stream", "level", "filters")
     _add_listener(sandbox, handler)
+
+
+def storing_handlers() -> list[logging.Handler]:
+    """Return the installed log handlers that have a list or a deque for their records."""
+    loggers = [logging.root, *logging.root.manager.loggerDict.values()]
+    handlers = (handler for logger in loggers for handler in getattr(logger, "handlers", ()))
+    return list(dict.fromkeys(filter(_stores_records, handlers)))
+
+
+def _stores_records(handler: logging.Handler) -> bool:
+    kind = type(handler)
+    attributes = {**vars(kind), **vars(handler), "filters": None}
+    has_list = any(type(value) in (list, deque) for value in attributes.values())
+    return has_list and is_isolated(kind.__module__)
+
+
+def listen(handlers: list[logging.Handler]) -> None:
+    """Make the records that the older `handlers` store a part of the current run's state."""
+    if isinstance(sandbox := here.sandbox, ProgramSandbox):
+        for handler in handlers:
+            _add_listener(sandbox, handler)
 
 
 def follow_streams(sandbox: ProgramSandbox) -> None:

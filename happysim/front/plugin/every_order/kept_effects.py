@@ -60,9 +60,10 @@ class Effects:
     def __init__(self, instance: Instance, elapsed_us: int) -> None:
         self._instance = instance
         self._start = instance.start
-        self._elapsed_us = elapsed_us
+        self.elapsed_us = elapsed_us
         self._isolation = instance.isolation
         self._patches = instance.sandbox.patches.left_behind()
+        self._has_no_times = False
 
     @property
     def leaks_loop(self) -> bool:
@@ -72,6 +73,19 @@ class Effects:
         if not is_left_open or self._has_threads or self._isolation.thread_locals:
             return False
         return self._are_objects_portable
+
+    @property
+    def may_be_far_ahead(self) -> bool:
+        """Whether the effects may hold a time that is too far in the future to wait for."""
+        has_real_clocks = self._instance.loop.config.real_clocks is not None
+        return has_real_clocks and self._may_store_future_times and self.elapsed_us > _WAIT_MAX_US
+
+    def compare_with_later(self, later: Effects) -> None:
+        """Conclude that the effects hold no time, if a run that starts `later` stores the same."""
+        own = self._numbers
+        others = later._numbers
+        is_comparable = all(type(value) in ATOMS for value in (*own, *others))
+        self._has_no_times = is_comparable and own == others and not (self._paths or self._patches)
 
     def keep(self, temporary: Path | None) -> bool:
         """Make the effects real if all can be, and return whether.
@@ -139,28 +153,31 @@ class Effects:
         # The run's list of started mocks lacks those of its fixtures, which could then not stop.
         if any(place.name == STARTED_MOCKS and any(place.read()) for place in self._patches):
             return True
-        can_wait = loop.config.real_clocks is not None and self._elapsed_us <= _WAIT_MAX_US
+        can_wait = loop.config.real_clocks is not None and self.elapsed_us <= _WAIT_MAX_US
         if self._may_store_future_times and not can_wait:
             return True
         return bool(sandbox.identified) and self._may_store_numbers
 
-    @cached_property
+    @property
     def _may_store_future_times(self) -> bool:
-        is_read = self._instance.loop.clock.precision == EXACTLY
-        return is_read and self._elapsed_us > _NO_LEAD_US and self._may_store_numbers
+        is_read = self._instance.loop.clock.precision == EXACTLY and not self._has_no_times
+        return is_read and self.elapsed_us > _NO_LEAD_US and self._may_store_numbers
 
     def _await_real_clock(self) -> None:
         """Wait until every time that the run has read is in the past."""
-        end_ns = self._instance.loop.clock.origin_ns + 1000 * (self._elapsed_us + _NO_LEAD_US)
+        end_ns = self._instance.loop.clock.origin_ns + 1000 * (self.elapsed_us + _NO_LEAD_US)
         now_ns = time.monotonic_ns()
-        seconds = min((end_ns - now_ns) / 1e9, self._elapsed_us / 1e6)
+        seconds = min((end_ns - now_ns) / 1e9, self.elapsed_us / 1e6)
         threading.Event().wait(seconds)  # A fixture may have mocked `time.sleep`.
 
     @property
     def _may_store_numbers(self) -> bool:
         """Whether the effects may hold a number in some form, such as a time or an `id`."""
-        if self._paths or self._patches:
-            return True
+        return bool(self._paths or self._patches or self._numbers)
+
+    @cached_property
+    def _numbers(self) -> list[Any]:
+        """The values that the run has stored in older objects, and that may hold a number."""
         added = self._cache_entries()
         for place, held in self._changes.items():
             old = Counter(map(id, place.read()))
@@ -174,7 +191,7 @@ class Effects:
         for value in objects:
             if issubclass(type(value), dict):
                 parts += dict.keys(value)
-        return any(map(_may_be_number, parts))
+        return list(filter(_may_be_number, parts))
 
     @cached_property
     def _changes(self) -> dict[Place, Held]:

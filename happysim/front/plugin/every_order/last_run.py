@@ -1,7 +1,7 @@
 """The last run of a marked test that has passed, which leaves its effects as plain pytest does.
 
 It takes the likeliest schedule: short delays, and simultaneous events in the order of their start.
-If its effects cannot be kept, it shows whether a real run is harmless.
+If its effects cannot be kept, it shows whether a real run is likely to be harmless.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import math
 import random  # noqa: TID251 - a fixture or an earlier test may have seeded it
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from typing import Any
 from zlib import crc32
 
@@ -21,9 +22,8 @@ from happysim.front.plugin.every_order.ignored_errors import warn_of_unclosed_lo
 from happysim.front.plugin.every_order.inside_runs import WATCHED
 from happysim.front.plugin.every_order.kept_effects import Effects
 from happysim.front.plugin.every_order.lost_effects import LeftBehind
+from happysim.programs.config import RealClocks
 from happysim.programs.errors import StartAgain
-from happysim.programs.net.network import Network
-from happysim.programs.packets import Port
 from happysim.programs.schedulers.runs.random_run import RandomRun
 from happysim.programs.shims.files.disk_image import first_disk
 from happysim.programs.states.instance import TURNS_MAX, Instance
@@ -34,6 +34,8 @@ from happysim.sandbox.watchdog import Watchdog, interruptible
 _DELAY_US = 100
 # A test that takes longer was written for virtual time, and gets no real run.
 _REAL_SECONDS_MAX = 10
+# It changes each part of a time, from the day to the fraction of a second.
+_SHIFT_NS = 90_061_123_456_789
 
 
 class _LikeliestRun(RandomRun):
@@ -86,9 +88,27 @@ class LastRun:
             # A real process may write there, and the run's copy would undo that.
             is_folder_same = not folder or first_disk(folder) == files
             if is_folder_same and not self._left.loses_locals:
+                if effects.may_be_far_ahead:
+                    self._compare_with_later_run(effects)
                 self._left.is_kept = effects.keep(factory and factory._basetemp)
         if leaks_loop:
             warn_of_unclosed_loop(self._item.config)
+
+    def _compare_with_later_run(self, effects: Effects) -> None:
+        """Find out whether `effects` hold a time, by a run whose clocks start later."""
+        config = self._isolation.config
+        assert config.real_clocks is not None
+        shift_ns = _SHIFT_NS + 1000 * effects.elapsed_us
+        clocks = RealClocks(*(start_ns + shift_ns for start_ns in config.real_clocks))
+        left = LeftBehind(self._item, ())  # That run must not count for the test.
+        later = LastRun(self._item, self._isolation, left, self._seconds)
+        shifted = replace(config, real_clocks=clocks, on_end=left.add)
+        with (
+            suppress(Exception, pytest.fail.Exception),
+            overriding(self._isolation, "config", shifted),
+            later._ended(later._observe) as others,
+        ):
+            effects.compare_with_later(others)
 
     def rehearse(self) -> None:
         """Only find out whether a real run is harmless. The test may fail."""
@@ -113,18 +133,10 @@ class LastRun:
             WATCHED.watch = WATCHED.run = None
 
     def _observe(self, instance: Instance) -> None:
-        """Let `instance` draw the numbers that plain pytest would, and watch its connections."""
+        """Let `instance` draw the numbers that plain pytest would."""
         instance.sandbox.seeded = random.Random(0)
         instance.sandbox.seeded.setstate(random.getstate())
         instance.sandbox.is_seeded = True
-        inherit: Any = instance.loop.network.on_unknown_port
-
-        def on_unknown_port(network: Network, is_datagram: bool, port: Port) -> None:
-            inherit(network, is_datagram, port)
-            if (is_datagram, port) not in network.bound:
-                self._left.obstacle = f"it connects to port {port}, which it has not bound"
-
-        instance.loop.network.on_unknown_port = on_unknown_port
 
     @contextmanager
     def _ended(

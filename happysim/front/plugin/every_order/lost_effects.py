@@ -68,6 +68,7 @@ class LeftBehind:
         has_last_run: Whether a run has shown if there is an `obstacle`.
         obstacle: Why the test must not have a real run, or "".
         elapsed_us: The virtual time of its last run, or of those of all its examples.
+        uses_time: Whether a run has read a clock or set a timer, so that real time may fail it.
         unchanged: The wider fixtures of each run that the test is known to leave as they were.
     """
 
@@ -86,11 +87,13 @@ class LeftBehind:
         self.has_last_run = False
         self.obstacle = ""
         self.elapsed_us = 0.0
+        self.uses_time = False
         self.unchanged: list[str] = []
 
     def add(self, run: Instance) -> None:
         """Add the changes of `run`, which has just ended and is swapped in."""
         isolation = self._isolation = run.isolation
+        self.uses_time |= run.loop.has_set_timer or run.loop.clock.is_read
         patches = run.sandbox.patches.in_effect()
         undone = [*self._undone_by_teardown(patches), *_idle_workers(run)]
         if run.sandbox.seeded and run.sandbox.is_seeded:

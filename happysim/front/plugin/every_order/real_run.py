@@ -6,16 +6,23 @@ which of them would miss a change.
 
 from __future__ import annotations
 
+from asyncio import CancelledError
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
 from contextvars import copy_context
+from dataclasses import replace
+from functools import partial
 from typing import Any
 from unittest import TestCase
 
 import pytest
 from _pytest.logging import caplog_records_key
+from _pytest.skipping import xfailed_key
 
 from happysim.front.plugin.checked_tests import is_async_test, unchecked
 from happysim.front.plugin.every_order.async_fixtures import evict_placeholders
 from happysim.front.plugin.every_order.lost_effects import Loss
+from happysim.front.plugin.every_order.real_guard import Guard, Stopped
 from happysim.front.plugin.keys import MARK
 
 # The packages whose hooks run no async test that has not asked for that.
@@ -24,6 +31,7 @@ _KNOWN_RUNNERS = ("_pytest", "anyio", "happysim")
 _REAL_RUNS = pytest.StashKey[dict[str, str]]()
 # A message names at most this many of them.
 _NAMED_MAX = 3
+_FAILURES = (Exception, BaseExceptionGroup, CancelledError, Stopped, pytest.fail.Exception)
 
 
 def has_plain_run(item: pytest.Function) -> bool:
@@ -37,29 +45,98 @@ def has_plain_run(item: pytest.Function) -> bool:
     return any(module.partition(".")[0] not in _KNOWN_RUNNERS for module in modules)
 
 
-def run_for_real(item: pytest.Function, losses: list[Loss]) -> None:
-    """Set up the fixtures that `item` has deferred, and call it. pytest tears them down.
+class RealRun:
+    """The real run of `item`, which its `losses` make necessary. `allows` is that of its mark.
 
-    `losses` are the changes for which that is needed.
+    `is_judged` says whether a failure of that run fails the test.
+
+    Attributes:
+        has_failed: Whether it has failed, if it is not judged.
     """
-    words = ", ".join(f'"{loss.word}"' for loss in losses)
-    option = f"allows=[{words}]"
-    item.config.stash.setdefault(_REAL_RUNS, {})[item.originalname] = option
-    try:
-        with unchecked(item):
+
+    def __init__(
+        self, item: pytest.Function, losses: list[Loss], allows: Collection[str], is_judged: bool
+    ) -> None:
+        words = ", ".join(f'"{loss.word}"' for loss in losses)
+        self._item = item
+        self._option = f"allows=[{words}]"
+        self._advice = f"pass {self._option} to {MARK} to skip that run, and lose those changes"
+        self._guard = Guard(item, allows)
+        self._is_judged = is_judged
+        self.has_failed = False
+
+    def run(self) -> str:
+        """Set up the fixtures that the test has deferred, and call it. pytest tears them down.
+
+        Returns why the run was stopped, or "" if it has ended.
+        """
+        item = self._item
+        item.config.stash.setdefault(_REAL_RUNS, {})[item.originalname] = self._option
+        evict_placeholders(item)
+        with self._guarding_teardowns(), self._outcome(self._is_judged), unchecked(item):
             _set_up_again(item)
             type(item).runtest(item)
-    except BaseException as error:
-        error.add_note(
-            f"in the test's real run, which is like plain pytest; pass {option} to {MARK} to skip "
-            "that run, and lose those changes"
-        )
-        raise
+            # pytest collects the exceptions of a unittest class.
+            if (errors := vars(item).get("_excinfo")) and self._hides(self._is_judged):
+                self.has_failed = True
+                errors.clear()
+        return self._guard.stopped
+
+    def _hides(self, is_judged: bool) -> bool:
+        return bool(self._guard.stopped) or not is_judged
+
+    @contextmanager
+    def _outcome(self, is_judged: bool) -> Iterator[None]:
+        """Guard the block. Raise its exception only if it `is_judged`, and was not stopped."""
+        try:
+            with self._guard.active():
+                yield
+        except BaseException as error:
+            is_failure = isinstance(error, _FAILURES) and not isinstance(
+                error, pytest.exit.Exception
+            )
+            if not (is_failure and self._hides(is_judged)):
+                error.add_note(
+                    f"in the test's real run, which is like plain pytest; {self._advice}"
+                )
+                raise
+            self.has_failed = True
+
+    @contextmanager
+    def _guarding_teardowns(self) -> Iterator[None]:
+        """Guard the teardowns of the fixtures that the block sets up, and its finalizers."""
+        definitions = self._item._request._fixture_defs
+        older = {each for each in definitions.values() if each.cached_result is not None}
+        own = self._item.session._setupstate.stack[self._item][0]
+        known = len(own)
+        try:
+            yield
+        finally:
+            own[known:] = [partial(self._tear_down, end, self._is_judged) for end in own[known:]]
+            for name, definition in definitions.items():
+                if definition.scope != "function" and definition not in older:
+                    self._guard.add_fixture(name)
+                    ends = definition._finalizers
+                    ends[:] = [partial(self._tear_down, end, True) for end in ends]
+
+    def _tear_down(self, finalizer: Callable[[], object], is_judged: bool) -> None:
+        self._guard.stopped = ""
+        with self._outcome(is_judged):
+            finalizer()
+        if reason := self._guard.stopped:
+            expect_no_failure(self._item)
+            text = f"a teardown after the real run of {self._item.name} was stopped"
+            pytest.fail(f"{text}, because {reason}; {self._advice}", pytrace=False)
+
+
+def expect_no_failure(item: pytest.Function) -> None:
+    """Keep an `xfail` mark of `item` from hiding the doubt that is about to be raised."""
+    if expected := item.stash.get(xfailed_key, None):
+        item.stash[xfailed_key] = replace(expected, raises=())
 
 
 def _set_up_again(item: pytest.Function) -> None:
     request = item._request
-    evict_placeholders(item)
     for name, definition in list(request._fixture_defs.items()):
         if definition.cached_result is None:
             del request._fixture_defs[name]

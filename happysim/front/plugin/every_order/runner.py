@@ -6,15 +6,13 @@ This module turns a test and its fixtures into programs; `search.py` checks them
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable
-from contextlib import ExitStack, suppress
-from dataclasses import replace
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from typing import Any
 from unittest import TestCase
 
 import pytest
-from _pytest.skipping import xfailed_key
 
 from happysim._lazy import imported
 from happysim.errors import DeterminismError, HappysimError, NotReproduced
@@ -37,9 +35,10 @@ from happysim.front.plugin.every_order.inside_runs import (
 )
 from happysim.front.plugin.every_order.lost_effects import Loss, loss_of_fixture
 from happysim.front.plugin.every_order.real_run import (
+    RealRun,
     earlier_real_runs,
+    expect_no_failure,
     has_plain_run,
-    run_for_real,
 )
 from happysim.front.plugin.every_order.replay_host import ReplayHost, host_of
 from happysim.front.plugin.every_order.search import (
@@ -54,8 +53,9 @@ from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.policy_options import policy_text
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.rows import doubt_lines
-from happysim.model.note import Note, answered, doubt, unexplored
+from happysim.model.note import Note, answered, assumption, doubt, unexplored
 from happysim.programs.errors import ProgramError
+from happysim.programs.shims.captures import listen, storing_handlers
 from happysim.search.stages.option_notes import ignored
 
 _SKIPS = (pytest.skip.Exception, pytest.xfail.Exception)
@@ -65,6 +65,10 @@ _SHARE_OF_EXAMPLE = 10
 # It imports Hypothesis, which is slow.
 _OF_HYPOTHESIS = "happysim.front.plugin.every_order.hypothesis_example"
 _EXAMPLES_LEFT = Result(Extent.SAMPLED, "the time ran out before its last example")
+_FAILS_IN_REAL_TIME = assumption(
+    "the test has failed in its real run, but only virtual time counts",
+    "a failure in real time was ignored",
+)
 
 
 def check_test(item: pytest.Function) -> None:
@@ -167,8 +171,14 @@ def _leave_effects(test: CheckedTest, hidden: list[str]) -> list[Note]:
     allows = test.options.get("allows") or ()
     notes = [answered(_doubt_of(loss, left.obstacle), allows) for loss in losses]
     if any(note.waiver for note in notes) and not left.obstacle:
-        run_for_real(test.item, losses)
-        return []
+        # The search has not seen the state of those fixtures, or what other examples leave.
+        is_judged = bool(hidden) or _has_examples(test.item) or not left.uses_time
+        real = RealRun(test.item, losses, allows, is_judged)
+        with _without_deadline(test.item):
+            reason = real.run()
+        if reason:
+            return [answered(_doubt_of(loss, reason), allows) for loss in losses]
+        return [_FAILS_IN_REAL_TIME] if real.has_failed else []
     if not _has_examples(test.item):  # Hypothesis restores the generator.
         left.keep_seed()
     return notes
@@ -177,8 +187,7 @@ def _leave_effects(test: CheckedTest, hidden: list[str]) -> list[Note]:
 def _leave_effects_without_pass(test: CheckedTest, hidden: list[str]) -> None:
     """Leave the effects of a `test` that skips or is expected to fail, or fail it with a doubt."""
     if text := _doubts_in(_leave_effects(test, hidden)):
-        if expected := test.item.stash.get(xfailed_key, None):
-            test.item.stash[xfailed_key] = replace(expected, raises=())  # A doubt is unexpected.
+        expect_no_failure(test.item)
         conclude(test.item, Result(Extent.UNKNOWN, text), is_marked=True)
 
 
@@ -251,8 +260,7 @@ def _function_of(item: pytest.Function) -> Callable[..., Any]:
 
 def _check_examples(test: CheckedTest) -> Result:
     """Check `test` on each example that Hypothesis generates. Return the least thorough result."""
-    from hypothesis import settings  # noqa: PLC0415 - it is slow to import
-    from hypothesis.strategies import DataObject  # noqa: PLC0415
+    from hypothesis.strategies import DataObject  # noqa: PLC0415 - it is slow to import
 
     hypothesis_example = imported(_OF_HYPOTHESIS)
 
@@ -289,14 +297,25 @@ def _check_examples(test: CheckedTest) -> Result:
                 rejected.append(error)
         return None
 
-    function, name = getattr(item.obj, "__func__", item.obj), "_hypothesis_internal_use_settings"
-    with pytest.MonkeyPatch.context() as patch:
+    with pytest.MonkeyPatch.context() as patch, _without_deadline(item):
         patch.setattr(item.obj.hypothesis, "inner_test", check_example)
-        patch.setattr(function, name, settings(getattr(function, name), deadline=None))
         item.obj(**fixtures)
     if rejected:
         raise rejected[0]
     return Result.of_all(results)
+
+
+@contextmanager
+def _without_deadline(item: pytest.Function) -> Iterator[None]:
+    """Lift the `deadline` of Hypothesis, if `item` uses that, until the block ends."""
+    with pytest.MonkeyPatch.context() as patch:
+        if _has_examples(item):
+            from hypothesis import settings  # noqa: PLC0415 - it is slow to import
+
+            function = getattr(item.obj, "__func__", item.obj)
+            name = "_hypothesis_internal_use_settings"
+            patch.setattr(function, name, settings(getattr(function, name), deadline=None))
+        yield
 
 
 def _call(
@@ -319,6 +338,8 @@ def _call(
         asked.append(SetUpInEachRun("example of Hypothesis", begin_run, {}, number=-1))
     if own_loop := event_loops.of_plugins(item):
         asked.append(SetUpInEachRun("event loop", own_loop, {}, number=-1))
+    if test.is_marked and (handlers := storing_handlers()):
+        asked.append(SetUpInEachRun("log handlers", listen, {"handlers": handlers}, number=-1))
     factory: Any = item.funcargs.get("tmp_path_factory")
     if factory:
         factory.getbasetemp()  # It is created on first use, which must not be in a run.

@@ -14,31 +14,22 @@ import os
 import select
 import selectors
 import signal
-import socket
 import sys
-import tempfile
 import threading
 import time
 import warnings
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any, NoReturn
 
 from happysim.front.plugin.every_order.inside_runs import ENDED, ON_STOCK
+from happysim.front.plugin.every_order.outside_effects import OwnResources
 from happysim.programs.compiled_code_guard import COMPILED_DRIVERS
 
 # A test that passes by chance seldom does so in each of these runs.
 _RUNS = 3
 _SECONDS = 5
-_WRITES = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
-_OWN_HOSTS = (None, "", "localhost", "127.0.0.1", "::1", "0.0.0.0", "::")
-# By audit event: how many of its first arguments are paths that it changes.
-_CHANGES = dict.fromkeys(["os.rename", "os.link", "os.symlink"], 2) | dict.fromkeys(
-    "os.remove os.rmdir os.mkdir os.truncate os.chmod os.chown os.utime shutil.rmtree".split(),  # noqa: SIM905
-    1,
-)
-_NEVER = ("subprocess.", "os.system", "os.exec", "os.fork", "os.posix_spawn", "os.spawn", "os.kill")
-_LOOKUPS = ("socket.getaddrinfo", "socket.gethostbyname", "socket.gethostbyaddr")
 
 
 def passes_on_stock(main: Callable[[], Any], folder: Path | None) -> bool:
@@ -82,14 +73,17 @@ def _run(main: Callable[[], Any], folder: Path | None) -> bool:
         os.dup2(sys.stdout.fileno(), descriptor)
     sys.dont_write_bytecode, threading.excepthook = True, _exit_child
     tasks, ended = _watch_loops(), ENDED.runs
-    tempfile.gettempdir()  # Its first call writes a file.
+    own = OwnResources(has_older_servers=False)  # The parent process serves those.
+    if folder is not None:
+        own.folders.add(folder.resolve())
     _guard_drivers()
-    sys.addaudithook(_Guard(folder))
-    if inspect.iscoroutinefunction(main):
-        asyncio.run(main())
-    else:
-        asyncio.set_event_loop(asyncio.new_event_loop())
-        main()
+    sys.addaudithook(partial(_guard, own))
+    with own.on_loopback():
+        if inspect.iscoroutinefunction(main):
+            asyncio.run(main())
+        else:
+            asyncio.set_event_loop(asyncio.new_event_loop())
+            main()
     is_unretrieved = any(each._log_traceback for each in tasks)
     return ENDED.runs > ended and ON_STOCK.loop.failure is None and not is_unretrieved
 
@@ -131,49 +125,8 @@ def _guard_drivers() -> None:
         threading.setprofile(profile)
 
 
-class _Guard:
-    """An audit hook that exits the process before a call has an effect outside the test."""
-
-    def __init__(self, folder: Path | None) -> None:
-        self._folders = [] if folder is None else [folder.resolve()]
-        self._bound: list[socket.socket] = []
-
-    def __call__(self, event: str, args: tuple[Any, ...]) -> None:
-        if event == "socket.bind":
-            self._bound.append(args[0])
-        elif event in ("tempfile.mkstemp", "tempfile.mkdtemp"):
-            self._folders.append(Path(os.fsdecode(args[0])).resolve())
-        if not self._allows(event, args):
-            _exit_child()
-
-    def _allows(self, event: str, args: tuple[Any, ...]) -> bool:
-        if event == "open":
-            return not args[2] & _WRITES or self._is_temporary(args[0])
-        if event in _CHANGES:
-            # `rmtree` has been allowed its folder, and removes the entries by their descriptors.
-            is_by_descriptor = event in ("os.remove", "os.rmdir") and args[1] not in (None, -1)
-            return is_by_descriptor or all(map(self._is_temporary, args[: _CHANGES[event]]))
-        if event == "sqlite3.connect":
-            return args[0] in (":memory:", "") or self._is_temporary(args[0])
-        if event == "socket.bind":
-            is_inet = isinstance(args[1], tuple)
-            return args[1][0] in _OWN_HOSTS if is_inet else self._is_temporary(args[1])
-        if event in ("socket.connect", "socket.sendto", "socket.sendmsg"):
-            return args[1] is None or self._is_own_server(*args)
-        if event in _LOOKUPS:
-            return args[0] in _OWN_HOSTS
-        if event == "import":
-            return args[0].partition(".")[0] not in COMPILED_DRIVERS
-        return not event.startswith((*_NEVER, "socket.getnameinfo"))
-
-    def _is_temporary(self, path: Any) -> bool:
-        if isinstance(path, int) or path == os.devnull:
-            return True
-        return any(map(Path(os.fsdecode(path)).resolve().is_relative_to, self._folders))
-
-    def _is_own_server(self, sock: socket.socket, address: Any) -> bool:
-        alike = [e for e in self._bound if (e.family, e.type) == (sock.family, sock.type)]
-        names = [each.getsockname() for each in alike if each.fileno() >= 0]
-        if isinstance(address, tuple):
-            return address[0] in _OWN_HOSTS and any(each[1] == address[1] for each in names)
-        return address in names
+def _guard(own: OwnResources, event: str, args: tuple[Any, ...]) -> None:
+    """As an audit hook, exit the process before a call has an effect outside the test."""
+    is_driver = event == "import" and args[0].partition(".")[0] in COMPILED_DRIVERS
+    if is_driver or own.effect_of(event, args):
+        _exit_child()

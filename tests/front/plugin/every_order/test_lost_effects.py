@@ -225,13 +225,6 @@ DOUBTS = {
         'def test_first(): open("cache", "w").close()',
         'def test_later(): assert not os.path.exists("cache")',
     ),
-    "it connects to port": Case(
-        "USERS",
-        f"{ADDS}; assert is_refused()\n"
-        "with socket.create_server(('127.0.0.1', 0)) as unused: ADDRESS = unused.getsockname()\n"
-        "def is_refused():\n with socket.socket() as made: return made.connect_ex(ADDRESS)",
-        NO_USER,
-    ),
     "it has a least `latency`": Case("USERS", ADDS, NO_USER, "latency=(1, 2),"),
     "the fixture `table` may change an older database": Case(
         "table",

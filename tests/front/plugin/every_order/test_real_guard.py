@@ -1,0 +1,261 @@
+"""A real run has no effect outside its test, and real time fails no test of virtual time."""
+
+from __future__ import annotations
+
+import socket
+
+import pytest
+
+from tests.front.plugin.every_order.test_same_outcomes import run
+
+pytest_plugins = ["pytester"]
+
+START = """
+import atexit, pathlib, shutil, sqlite3, tempfile, time
+from happysim.sandbox.intercept import here
+
+marked = pytest.mark.every_order(budget=0.1)
+DATA = pathlib.Path("data").resolve()
+USERS = []
+
+def need_a_real_run():
+    USERS.append("ann")
+    threading.Thread(target=threading.Event().wait, daemon=True).start()
+
+def is_real():  # It stands for a path that only real timing takes.
+    return here.sandbox is None
+"""
+# By what the message says.
+EFFECTS = {
+    "changes /": '(DATA / "kept").write_text("new")',
+    "kept": '(DATA / "kept").unlink()',
+    "data": "shutil.rmtree(DATA)",
+    "data/kept": 'os.rename(DATA / "kept", DATA / "old")',
+    "data/tmp": "tempfile.mkstemp(dir=DATA)",
+    "data/app.db": 'sqlite3.connect(DATA / "app.db")',
+    "calls subprocess.Popen": 'subprocess.run(["rm", DATA / "kept"])',
+}
+PLACES = {
+    "test": "@marked\ndef test_it():\n need_a_real_run(); act()",
+    "caught": "@marked\ndef test_it():\n need_a_real_run()\n try: act()\n except: pass",
+    "job": "@marked\nasync def test_it():\n need_a_real_run(); await asyncio.to_thread(act)",
+    "unittest": "class TestIt(unittest.TestCase):\n"
+    " @marked\n def test_it(self): need_a_real_run(); act()",
+    "setup": "@pytest.fixture(scope='module')\nasync def rows(): act(); return []\n"
+    "@marked\nasync def test_it(rows): rows.append(1)",
+    "teardown": "@pytest.fixture\nasync def own(): yield; act()\n"
+    "@marked\nasync def test_it(own): need_a_real_run()",
+    "teardown after a failure": "@pytest.fixture\nasync def own(): yield; act()\n"
+    "@marked\n@pytest.mark.xfail\nasync def test_it(own): need_a_real_run(); 1 / 0",
+    "wider teardown": "@pytest.fixture(scope='module')\nasync def rows(): yield []; act()\n"
+    "@marked\nasync def test_it(rows): rows.append(1)",
+}
+
+
+@pytest.fixture
+def data(pytester):
+    folder = pytester.mkdir("data")
+    (folder / "kept").write_text("old")
+    yield folder
+    assert {path.name: path.read_text() for path in folder.iterdir()} == {"kept": "old"}
+
+
+def failure_of(pytester, effect, place):
+    table = f"{START}\ndef act():\n if is_real(): {effect}\n{place}"
+    _, texts = run(pytester, table, "")
+    return " ".join(texts["test_it"].split())
+
+
+@pytest.mark.parametrize(("reason", "effect"), EFFECTS.items(), ids=EFFECTS)
+def test_an_outside_effect_is_a_doubt(pytester, data, reason, effect):
+    text = failure_of(pytester, effect, PLACES["test"])
+    assert reason in text
+    assert 'allows=["state:USERS"]' in text
+
+
+@pytest.mark.parametrize("place", PLACES.values(), ids=PLACES)
+def test_each_part_of_a_real_run_is_guarded(pytester, data, place):
+    text = failure_of(pytester, EFFECTS["kept"], place)
+    assert "because it changes" in text
+    assert 'allows=["state:' in text
+
+
+def test_the_server_of_another_process_is_not_reached(pytester):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        act = f"def act():\n if is_real(): socket.create_connection({server.getsockname()})"
+        pytester.makepyfile(f"import pytest, socket, threading\n{START}\n{act}\n{PLACES['test']}")
+        result = pytester.runpytest_subprocess("-p", "no:cacheprovider", timeout=120)
+        server.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            server.accept()
+    result.stdout.fnmatch_lines(["*because it connects to port*"])
+
+
+def test_a_lookup_is_stopped(pytester):
+    # The audit event alone, so that no resolver is asked even without the guard.
+    effect = 'sys.audit("socket.getaddrinfo", "db.invalid", 5432, 0, 0, 0)'
+    assert "looks up db.invalid" in failure_of(pytester, effect, PLACES["test"])
+
+
+LEFT_BEHIND = """
+def test_it_is_left():
+    def save():
+        (DATA / "kept").unlink()
+
+    USERS.append(threading.Event())
+    USERS.append(threading.Thread(target=lambda: USERS[0].wait() and save(), daemon=True))
+    USERS[1].start()
+    atexit.register(save)
+
+def test_lets_it_go_on():
+    USERS[0].set()
+    USERS[1].join()
+"""
+
+
+def test_a_thread_and_an_exit_function_stay_guarded(pytester, data):
+    pytester.makepyfile(f"import pytest, threading\n{START}\n@marked{LEFT_BEHIND}")
+    result = pytester.runpytest_subprocess("-p", "no:cacheprovider", timeout=120)
+    result.stdout.fnmatch_lines(["*was stopped, because it changes*kept"])
+
+
+HARMLESS = """
+@marked
+def test_temporary_files(tmp_path):
+    need_a_real_run()
+    os.makedirs(DATA, exist_ok=True)
+    (DATA / "absent").unlink(missing_ok=True)
+    (tmp_path / "link").symlink_to(DATA)
+    with tempfile.TemporaryDirectory() as folder, tempfile.NamedTemporaryFile():
+        sqlite3.connect(f"{folder}/app.db").close()
+
+@marked
+def test_listens_on_the_loopback():
+    need_a_real_run()
+    with socket.socket() as server:
+        is_guarded = socket.socket.bind.__name__ != "bind"  # Or else this test would be exposed.
+        assert is_guarded or not is_real()
+        server.bind(("0.0.0.0", 0))
+        assert not is_real() or server.getsockname()[0] == "127.0.0.1"
+        server.listen()
+        address = "localhost", server.getsockname()[1]
+        socket.create_connection(address).close()
+    with pytest.raises(OSError):
+        socket.create_connection(address)
+
+@pytest.fixture(scope="module")
+async def rows():
+    yield (made := [])
+    if "ordinary" in made:
+        pathlib.Path("saved").touch()
+
+@marked
+async def test_sets_up(rows):
+    rows.append("marked")
+
+async def test_takes_the_fixture_over(rows):
+    rows.append("ordinary")
+"""
+
+VIRTUAL_TIME = """
+CALLS = 0
+
+async def sleep_exactly(seconds):
+    began = time.monotonic()
+    await asyncio.sleep(seconds)
+    assert time.monotonic() - began < seconds + 1 and not is_real()
+
+@marked
+@pytest.mark.parametrize("seconds", [2, 3600])
+async def test_counts(seconds):
+    global CALLS
+    await sleep_exactly(seconds)
+    CALLS += 1
+
+def test_sees_the_count():
+    assert CALLS == 2
+
+@marked
+async def test_stores_a_time():
+    await asyncio.sleep(1.1)
+    USERS.append(time.time())
+
+def test_that_time_is_past():
+    assert USERS.pop() <= time.time()
+
+@pytest.fixture
+async def slow_teardown():
+    yield
+    await sleep_exactly(0.01)
+
+@marked
+async def test_fails_in_real_time(slow_teardown):
+    need_a_real_run()
+    await sleep_exactly(0.01)
+
+class TestCase(unittest.IsolatedAsyncioTestCase):
+    @marked
+    async def test_case_fails_in_real_time(self):
+        need_a_real_run()
+        await sleep_exactly(0.01)
+
+@marked
+@pytest.mark.filterwarnings("ignore:It looks like `register_random`")
+@settings(few, deadline=1)
+@given(st.booleans())
+def test_has_no_deadline(flag):
+    USERS.append(flag)
+    time.sleep(0.01)
+"""
+
+LOG_HANDLER = """
+class Handler(logging.Handler):
+    messages = []
+
+    def emit(self, record):
+        self.messages.append(record.getMessage())
+
+@pytest.fixture(scope="module", autouse=True)
+def handled():
+    logging.getLogger("audit").addHandler(handler := Handler())
+    yield
+    logging.getLogger("audit").removeHandler(handler)
+
+@marked
+def test_is_kept():
+    logging.getLogger("audit").error("kept")
+
+@marked
+def test_runs_for_real():
+    need_a_real_run()
+    logging.getLogger("audit").error("real")
+
+def test_has_each_record_once():
+    assert Handler.messages == ["kept", "real"]
+"""
+CORRECT = {"harmless": HARMLESS, "virtual time": VIRTUAL_TIME, "log handler": LOG_HANDLER}
+
+
+@pytest.mark.parametrize("table", CORRECT.values(), ids=CORRECT)
+def test_a_correct_session_passes(pytester, data, table):
+    outcomes, texts = run(pytester, START + table, "")
+    assert set(outcomes.values()) == {"passed"}, "\n\n".join(texts.values())
+
+
+ACCUMULATES = """
+@pytest.fixture(scope="module")
+async def rows():
+    return []
+
+@marked
+@pytest.mark.parametrize("number", [1, 2])
+async def test_stale(rows, number):
+    await asyncio.sleep(0.01)
+    rows.append(number)
+    assert rows == [number]
+"""
+
+
+def test_a_failure_counts_in_spite_of_a_timer_if_the_search_has_missed_state(pytester):
+    outcomes, _ = run(pytester, START + ACCUMULATES, "")
+    assert outcomes == {"test_stale[1]": "passed", "test_stale[2]": "failed"}
