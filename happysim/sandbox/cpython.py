@@ -25,6 +25,8 @@ from happysim.sandbox.annotations import is_annotation_code
 _id = id
 # The newest version whose bytecode and memory layout have been reviewed and tested.
 NEWEST_PYTHON = (3, 15)
+# The flag `CO_NO_MONITORING_EVENTS` of a code object.
+_NO_MONITORING_EVENTS = 0x2000000
 
 # Atoms are immutable and hold no other objects. The three sets differ on purpose.
 # Equal values of these types are indistinguishable, so each is its own canonical form. That rules
@@ -379,6 +381,22 @@ class ClassPatches:
                 else:
                     space[name] = value
             _forget_lookups(kind)
+
+
+def hide_frames(function: Any) -> None:
+    """Hide the calls of `function` from stacks, tracebacks and tracers, as if it were in C.
+
+    CPython skips a frame until it reaches `RESUME`. It hides a frame of its own in this way, from
+    Python 3.13 on.
+    """
+    code = function.__code__
+    first, second, *_ = dis.get_instructions(code)
+    assert first.opname == "RESUME"
+    nothing = bytes([dis.opmap["NOP"], 0]) * (second.offset // 2)
+    function.__code__ = code.replace(
+        co_code=nothing + code.co_code[second.offset :],
+        co_flags=code.co_flags | _NO_MONITORING_EVENTS,
+    )
 
 
 class PythonSlots:

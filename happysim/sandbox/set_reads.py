@@ -22,12 +22,12 @@ from happysim.sandbox.cpython import (
     LISTS_READ_SETS_DIRECTLY,
     PythonSlots,
     attribute_writer,
+    hide_frames,
     is_in_c,
 )
 from happysim.sandbox.direct_set_reads import DirectReads, is_in_handler
 from happysim.sandbox.intercept import apply_patches, here
 from happysim.sandbox.patching import CALLS, PATCHES, Patch
-from happysim.sandbox.stacks import IN_PLACE_OF_C
 
 _SETS = (set, frozenset)
 # These sets report their own order.
@@ -139,7 +139,7 @@ def _pop(elements: set[Any]) -> Any:
 SET_POP_METHODS = _SET_POP, _pop
 
 
-def _fill_list(made: list[Any], *arguments: Any, **keywords: Any) -> None:
+def _fill_list(made: list[Any], /, *arguments: Any, **keywords: Any) -> None:
     if len(arguments) == 1 and type(arguments[0]) in _SETS:
         arguments = (iter(arguments[0]),)
     _LIST_INIT(made, *arguments, **keywords)
@@ -192,7 +192,8 @@ if LISTS_READ_SETS_DIRECTLY:
     _METHODS[list, "__init__"] = _fill_list
     _METHODS[set, "__repr__"] = _text
     _METHODS[frozenset, "__repr__"] = _text
-    IN_PLACE_OF_C.add(_fill_list.__code__)
+    # In `list(map(os.urandom, sizes))`, a sandbox must see the caller of `list`, not happysim.
+    hide_frames(_fill_list)
 
 
 _DIRECT_READS = DirectReads(_before_direct_read)

@@ -72,8 +72,6 @@ _STATELESS = frozenset(
 # which are hashed.
 _COLLECTS_ROWS = ("sqlalchemy.", "happysim.programs.libraries.postgres.")
 _COLLECTIONS = (list, tuple, set)
-# The code of our functions that replace one in C. A stack is read as if it lacked their frames.
-IN_PLACE_OF_C: set[CodeType] = set()
 _object_at = _ctypes.PyObj_FromPtr
 _add_reference = ctypes.PYFUNCTYPE(None, ctypes.c_void_p)(("Py_IncRef", ctypes.pythonapi))
 _drop_reference = ctypes.PYFUNCTYPE(None, ctypes.c_void_p)(("Py_DecRef", ctypes.pythonapi))
@@ -115,7 +113,6 @@ def stack_state(
     found: list[Any] = []
     inner: FrameType | None = None
     hidden = ""
-    frames = [frame for frame in frames if frame.f_code not in IN_PLACE_OF_C]
     for frame in frames:
         code = frame.f_code
         site = _sites(code).get(frame.f_lasti)

@@ -26,6 +26,7 @@ from happysim import (
     simulate,
     spawn,
 )
+from happysim.errors import DeterminismError
 from happysim.sandbox.code_observer import shim_tool
 from happysim.spec import gate
 from happysim.worlds.past import Past
@@ -202,6 +203,44 @@ def test_a_wrong_call_of_list_is_shown_at_its_line():
     verdict = check(always(lambda: World.of(Careless("a")))(lambda world: True), by=bfs())
     assert "TypeError" in verdict.reason
     assert "set_reads" not in str(verdict)
+
+
+@pytest.mark.parametrize(("module", "name"), [("os", "urandom"), ("time", "sleep")])
+def test_a_call_from_inside_list_is_rejected_at_the_handlers_line(module, name):
+    class Mapper(Node):
+        @action
+        def read(self, host):
+            list(map(getattr(sys.modules[module], name), [0]))
+
+    with pytest.raises(DeterminismError, match=rf"calls {module}.{name}\(\) \(test_built_sets"):
+        check(always(lambda: World.of(Mapper("a")))(lambda world: True), by=bfs())
+
+
+def test_a_tracer_sees_no_frame_of_list():
+    def caller():
+        yield sys._getframe(1).f_code.co_name
+        raise KeyError
+
+    def trace(frame, event, argument):
+        events.append((event, frame.f_code.co_name))
+        return trace
+
+    def traced():
+        with suppress(KeyError):
+            list(map(names.append, caller()))
+
+    def watch(world):
+        before = sys.gettrace()
+        sys.settrace(trace)
+        traced()
+        sys.settrace(before)
+        return True
+
+    events = []
+    names = []
+    assert check(always(reader)(watch), by=bfs()).exhaustive
+    assert set(names) == {"traced"}
+    assert events.count(("call", "traced")) == events.count(("return", "traced"))
 
 
 def test_each_read_is_sorted_in_a_simulation():
