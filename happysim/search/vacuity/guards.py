@@ -99,6 +99,8 @@ class Guards:
         found: list[Trigger] = []
         for at, statement in enumerate(block):
             match statement:
+                case ast.Assign(value=first) | ast.For(iter=first) if self._calls_assertion(first):
+                    return None
                 case ast.If(test, [ast.Continue() | ast.Return(None | ast.Constant(True))], []):
                     if self._is_down(test):
                         continue
@@ -218,6 +220,12 @@ class Guards:
         helpers = self._scope.callees(call)
         return bool(helpers) and all(self._in(helper)._is_check() for helper in helpers)
 
+    def _calls_assertion(self, value: ast.AST) -> bool:
+        """Return whether a helper that computes `value` also asserts something."""
+        calls = (node for node in ast.walk(value) if isinstance(node, ast.Call))
+        helpers = (helper for call in calls for helper in self._scope.callees(call))
+        return any(type(node) is ast.Assert for each in helpers for node in nodes_in(each.body))
+
     def _is_check(self) -> bool:
         """Return whether this helper can pass or fail, rather than report or describe a failure."""
         body = self._scope.body
@@ -238,6 +246,8 @@ class Guards:
 
     def _has_check(self, block: Sequence[ast.stmt]) -> bool:
         """Return whether `block` has a check that can pass or fail, rather than always failing."""
+        if shapes.always_fails(block):
+            return False
         for node in nodes_in(block):
             match node:
                 case ast.Assert(test) if not isinstance(test, ast.Constant):

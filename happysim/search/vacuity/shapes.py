@@ -95,6 +95,20 @@ def is_empty(value: ast.expr | None) -> bool:
     return value is None
 
 
+def always_fails(block: Sequence[ast.stmt]) -> bool:
+    """Return whether `block` ends in a failure, and no statement may leave it before that."""
+    if any(
+        isinstance(node, ast.Return | ast.Continue | ast.Break) for node in nodes_in(block[:-1])
+    ):
+        return False
+    match block:
+        case [*_, ast.Raise() | ast.Assert(ast.Constant(False))]:
+            return True
+        case [*_, ast.Return(ast.Constant(False | str()) | ast.JoinedStr())]:
+            return True
+    return False
+
+
 def gives_result(node: ast.AST) -> bool:
     """Return whether `node` yields, or returns something that is not empty."""
     if isinstance(node, ast.Return):

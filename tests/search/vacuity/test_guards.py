@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from concurrent.futures import ProcessPoolExecutor
 from itertools import combinations
 
@@ -335,6 +336,35 @@ def test_an_override_that_checks_something_counts():
             assert len(self.log) <= self.term
 
     assert check(always(pair, kind=Strict)(asserted_in_method)).holds
+
+
+def checked_leaders(world):
+    assert world["a"].term <= 2
+    return leaders(world)
+
+
+def test_an_assertion_in_a_helper_that_gives_a_value_counts():
+    def in_loop(world):
+        for node in checked_leaders(world):
+            assert node.log
+
+    def in_variable(world):
+        found = checked_leaders(world)
+        return len(found) <= 1
+
+    assert check(always(pair)(in_loop)).holds
+    assert check(always(pair)(in_variable)).holds
+
+
+def test_a_branch_that_always_fails_is_not_a_check():
+    def is_never_leader(world):
+        for node in leaders(world):
+            if node.log:
+                sys.stdout.write(str(node.log))
+            return False
+        return True
+
+    assert check(always(pair)(is_never_leader)).holds
 
 
 def test_a_violation_behind_a_helper_is_still_found():
