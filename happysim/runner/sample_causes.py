@@ -84,6 +84,9 @@ def _obstacle(verdict: Unknown, report: Report) -> str:
         return stop.obstacle
     if "worlds" in vars(report.scenario) and report.scenario.tables.gap:
         return "the search does not try all that the code can do"
+    hidden = report.scenario.tables.hidden_state if "worlds" in vars(report.scenario) else None
+    if hidden is not None and hidden.gap:
+        return hidden.gap
     if stop is None or report.is_simulated:
         return "only runs can check it"
     return ""

@@ -27,6 +27,8 @@ _id = id
 NEWEST_PYTHON = (3, 15)
 # The flag `CO_NO_MONITORING_EVENTS` of a code object.
 _NO_MONITORING_EVENTS = 0x2000000
+# How the names of the instructions end that may use a global.
+_OF_GLOBALS = ("_GLOBAL", "_GLOBALS", "_NAME")
 
 # Atoms are immutable and hold no other objects. The three sets differ on purpose.
 # Equal values of these types are indistinguishable, so each is its own canonical form. That rules
@@ -187,6 +189,14 @@ def constants_in(code: types.CodeType) -> list[Any]:
 def names_in(code: types.CodeType) -> frozenset[str]:
     """Return the global and attribute names that `code` or its nested code uses."""
     return frozenset(name for each in nested_code(code) for name in each.co_names)
+
+
+@lru_cache(maxsize=8192)
+def global_names_in(code: types.CodeType) -> frozenset[str]:
+    """Like `names_in`, but without the names that are only those of attributes."""
+    steps = (step for each in nested_code(code) for step in dis.get_instructions(each))
+    named = (step for step in steps if step.opcode in dis.hasname)
+    return frozenset(step.argval for step in named if step.opname.endswith(_OF_GLOBALS))
 
 
 def closure_of(function: Any) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from builtins import id  # A check for determinism replaces the builtin.
 from collections import deque
-from collections.abc import Callable, Collection, Container, Iterable, Iterator
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
 from functools import partial
 from traceback import walk_stack
 from types import CodeType, FrameType, FunctionType
@@ -23,7 +23,7 @@ from happysim.sandbox.named_places import (
     AttributeNames,
     MutatedResults,
     Walk,
-    globals_of_library,
+    variables_of_library,
     walk_of,
 )
 from happysim.sandbox.ownership import Owner, Ownership, package_of
@@ -91,13 +91,14 @@ class HiddenState:
     Only a change of the user's state is an error, as `ownership` defines it, because libraries keep
     caches of their own. Their state is among the `suspects`, as are functions and methods.
     The places that `allows` names may change. So may the objects whose addresses are `of_threads`,
-    because a running thread holds them.
+    because a running thread holds them. If it `is_quick`, only the first part of a large value is
+    ever compared, because reading all of it takes longer than a short run.
 
     Attributes:
         guards_steps: Whether each new step is made by `guarded`, which is slow.
         unwatched: Names the state that handlers can reach but that is not compared, such as that
             of compiled code.
-        library_places: The suspects that are globals of a library.
+        library_places: The suspects that are globals or class attributes of a library.
         gap: Why the state of a library prevents a proof, or "".
         may_miss_calls: Whether handlers have a way to call functions that no code names, which
             only an observer sees.
@@ -109,6 +110,8 @@ class HiddenState:
         ownership: Ownership,
         allows: Collection[str],
         of_threads: Container[int] = (),
+        *,
+        is_quick: bool = False,
     ) -> None:
         self.kinds = tuple(kinds)
         self.guards_steps = False
@@ -117,6 +120,7 @@ class HiddenState:
         self.gap = ""
         self.suspects = SuspectState(ownership)
         self.ownership = ownership
+        self._is_quick = is_quick
         self._allows_threads = "threads" in allows
         self._tripwire = Tripwire(ownership)
         # The variables that are not yet in `_tripwire`, because no handler has been observed.
@@ -176,7 +180,7 @@ class HiddenState:
             if _is_aside(frame):
                 return is_free_module(frame.f_globals.get("__name__"))
             self.unwatched.add(f"the package `{package_of(frame)}`")
-            self._watch_library(frame)
+            self._watch_library(variables_of_library(frame))
         if owner is not Owner.USER:
             return True
         if id(code) in self._inner_code:  # Its globals are watched, and its cells end with a step.
@@ -195,7 +199,7 @@ class HiddenState:
         if self._earlier_change is None and self._tripwire.is_tripped():
             self._earlier_change = sandboxed(None, self._change_of_values)
         self._calls += 1
-        if self._calls >= self._next_comparison:
+        if self._calls >= self._next_comparison and not self._is_quick:
             self._next_comparison = self._calls + 1 + int(self._calls * _INTERVAL)
             sandboxed(None, self.suspects.note_version)
 
@@ -204,12 +208,14 @@ class HiddenState:
         plain = [pair for pair in self._before if not isinstance(pair[0].look, MutatedResults)]
         return self._change_among(plain) or self._large_change()
 
-    def _watch_library(self, frame: FrameType) -> None:
-        """Add the globals that the library's function in `frame` names to the suspects."""
-        package = package_of(frame)
-        if package in _OF_VALUES or is_ignored(package, self.ownership):
+    def _watch_library(self, variables: Mapping[Place, Callable[[], Any]]) -> None:
+        """Add the `variables` of libraries to the suspects."""
+        if self._is_quick:  # No call will be repeated.
             return
-        for place, look in globals_of_library(frame).items():
+        for place, look in variables.items():
+            package = place.owner.partition(".")[0]
+            if package in _OF_VALUES or is_ignored(package, self.ownership):
+                continue
             if place not in self.library_places and type(look()) not in CODE:
                 self.library_places.add(place)
                 if not self._is_allowed(place):
@@ -228,7 +234,7 @@ class HiddenState:
                 self.suspects.add(place, look)
             self._tripwire.add(look)
             for value, parts in objects_in(look(), self.ownership):
-                if parts is None:
+                if parts is None or _is_container_with_attributes(value):
                     self._watch_opaque(kind, place, value)
 
     def _watch_opaque(self, kind: type, place: Place, value: object) -> None:
@@ -280,15 +286,19 @@ class HiddenState:
         for walk in walks.values():
             self._visited |= walk.visited
             self.unwatched |= walk.unwatched
+            self._watch_library(walk.library_places)
 
     def _record(self, variable: _Watched) -> None:
         look = variable.look
         self._before.append((variable, self._summary_of(look)))
-        self._unarmed.append(variable)
         if isinstance(look, MutatedResults):
-            self._caches_before.append((variable, look(None)))
+            if not self._is_quick:
+                self._caches_before.append((variable, look(None)))
         elif not isinstance(look, AttributeNames) and is_large(look(), self.ownership):
+            if self._is_quick:
+                return
             self._large_before.append((variable, whole_summary_of(look(), self.ownership)))
+        self._unarmed.append(variable)
 
     def _summary_of(self, look: Callable[[], Any]) -> Any:
         if isinstance(look, AttributeNames):
@@ -396,6 +406,12 @@ def _holder_of(look: Callable[[], Any]) -> object:
     if isinstance(look, Global):
         return look.space
     return look.owner if isinstance(look, Attribute) else look
+
+
+def _is_container_with_attributes(value: object) -> bool:
+    """Return whether `value` may have attributes beside the items that are its `parts_of`."""
+    is_standard = type(value).__module__ in ("builtins", "collections")
+    return not is_standard and isinstance(value, dict | list | set | deque)
 
 
 def _is_aside(frame: FrameType) -> bool:

@@ -17,7 +17,7 @@ from typing import Any
 
 from happysim.sandbox.annotations import is_annotation_code
 from happysim.sandbox.class_cache import cache_by_node_class
-from happysim.sandbox.cpython import ATOMS, imports_in, names_in, nested_code
+from happysim.sandbox.cpython import ATOMS, global_names_in, imports_in, names_in, nested_code
 from happysim.sandbox.function_marks import HANDLES
 from happysim.sandbox.other_tools import namespace_of
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
@@ -124,11 +124,13 @@ class Walk:
     """Collects the globals, closure variables and class attributes that some code names.
 
     It skips the classes and functions that are `known`. It `has_lookups` if that code may get a
-    function by a computed name, or from an object that cannot be inspected.
+    function by a computed name, or from an object that cannot be inspected. Its
+    `library_places` are the globals that it names in a library's module.
     """
 
     def __init__(self, ownership: Ownership, known: Container[Any] = ()) -> None:
         self.places: _Places = {}
+        self.library_places: _Places = {}
         self.visited: set[Any] = set()
         self.unwatched: set[str] = set()
         self.has_lookups = False
@@ -138,12 +140,14 @@ class Walk:
     def follow_call(self, frame: FrameType, function: FunctionType | None) -> None:
         """Follow the call in `frame`. Without its `function`, only the globals are known."""
         code = frame.f_code
+        if is_annotation_code(code):
+            return
         if function is None:
             self.follow(_in_globals(code, frame.f_globals, self.places, self._ownership))
             return
         if function not in self._known:
             self.visited.add(function)
-            self.follow(_named(function, self.places, self._ownership))
+            self.follow(self._in_function(function))
         if code.co_argcount:  # A method can change its class through `self` or `cls`.
             first = variables_of(frame).get(code.co_varnames[0])
             self.follow([first if issubclass(type(first), type) else type(first)])
@@ -194,9 +198,19 @@ class Walk:
             return _in_class(code, self.places)
         if code.__globals__.get("__name__") == _MEMOIZER:
             return [vars(code)["__wrapped__"]]
-        values = _named(code, self.places, self._ownership)
+        values = self._in_function(code)
         if _looks_up_functions(code, values, self._ownership):
             self.has_lookups = True
+        return values
+
+    def _in_function(self, function: FunctionType) -> list[Any]:
+        """Add the places of `function`, and return their values."""
+        values = _named(function, self.places, self._ownership)
+        for module in values:
+            if type(module) is ModuleType:
+                space = vars(module)
+                if self._ownership.of_module(space.get("__name__")) is Owner.LIBRARY:
+                    self.library_places |= _named_globals(function.__code__, space)
         return values
 
 
@@ -283,9 +297,11 @@ def _in_globals(
     """
     names = names_in(code)
     own = names & space.keys()
+    if own and names.isdisjoint(_LOOKUPS):  # Otherwise a global may be read as an attribute.
+        own &= global_names_in(code)
     # A function that assigns to a global may be the first to do so.
     if any(opmap["STORE_GLOBAL"] in part.co_code[::2] for part in nested_code(code)):
-        own = names
+        own |= global_names_in(code)
     if "globals" in names:  # The name is usually one of its strings.
         own |= space.keys() & {each for each in code.co_consts if type(each) is str}
     values = []
@@ -308,11 +324,27 @@ def _in_globals(
     return values
 
 
-def globals_of_library(frame: FrameType) -> _Places:
-    """Return the globals of its own module that the library's function in `frame` names."""
+def variables_of_library(frame: FrameType) -> _Places:
+    """Return the globals and class attributes that the library's function in `frame` names."""
+    code = frame.f_code
     space = frame.f_globals
     module = str(space.get("__name__"))
-    names = sorted(names_in(frame.f_code) & space.keys())
+    names = {name for name in names_in(code) if name[:2] != "__"}
+    found = _named_globals(code, space)
+    # A method's own class is a global too, which it reaches through `self` or `cls`.
+    for holder in sorted({*names, code.co_qualname.partition(".")[0]} & space.keys()):
+        kind = space[holder]
+        if issubclass(type(kind), type) and kind.__module__ == module:
+            for name in sorted(names & vars(kind).keys()):
+                if not hasattr(type(vars(kind)[name]), "__get__"):
+                    found[_class_attribute(kind, name)] = Attribute(kind, name)
+    return found
+
+
+def _named_globals(code: CodeType, space: dict[str, Any]) -> _Places:
+    """Return those among the globals `space` that have one of the names in `code`."""
+    module = str(space.get("__name__"))
+    names = sorted(names_in(code) & space.keys())
     return {_global(module, name): Global(space, name) for name in names if name[:2] != "__"}
 
 

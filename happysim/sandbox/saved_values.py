@@ -56,6 +56,11 @@ def saved_contents(value: Any) -> Undo:
     """Return a function that gives `value` its present items or attributes again."""
     if isinstance(value, dict | list | set | deque):
         return partial(_restore_items, value, _items_of(value))
+    return saved_attributes(value)
+
+
+def saved_attributes(value: Any) -> Undo:
+    """Return a function that gives `value` its present attributes again."""
     return partial(_restore_attributes, value, dict(attributes_of(value)))
 
 

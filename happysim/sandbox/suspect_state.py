@@ -7,9 +7,12 @@ the last, and some between. A call that then has another result depends on that 
 
 from __future__ import annotations
 
+import io
+import logging
+import queue
 import sys
 from builtins import id  # A check for determinism replaces the builtin.
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -17,13 +20,14 @@ from operator import is_
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
-from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c
+from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c, slots_of
 from happysim.sandbox.named_places import AttributeNames, MutatedResults, Walk
 from happysim.sandbox.older_threads import older_threads
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.place_names import Place
 from happysim.sandbox.rejecting_sandbox import is_free_module
-from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_contents
+from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_attributes, saved_contents
+from happysim.sandbox.uninterrupted import uninterrupted
 from happysim.sandbox.value_summaries import (
     CODE,
     PARTS_MAX,
@@ -50,25 +54,30 @@ _RESTORED_ITEMS_MAX = 2_000_000
 # The newest protocol under which buffers give their data as plain bytes.
 _PICKLE_PROTOCOL = 4
 _WEAK_DICTS = (WeakKeyDictionary, WeakValueDictionary)
+_NO_PLACE = Place("", "", "")
 _Look = Callable[[], Any]
+# Repeats a call of the user's code. It returns the error to report if the result is another one.
+RepeatedCall = Callable[[], Exception | None]
 
 
 class _Part(NamedTuple):
     """A variable or an object in `place`: its `contents`, and how to `read` and `restore` them.
 
-    `restore` is None if that is impossible, as for an iterator.
+    `restore` is None if that is impossible, as for an iterator. If it `is_copied`, each `read`
+    gives new objects, so those are compared by value.
     """
 
     place: Place
     read: Callable[[], list[Any]]
     contents: list[Any]
     restore: Undo | None
+    is_copied: bool
 
     def has_changed(self) -> bool:
         present = self.read()
         if len(present) != len(self.contents):
             return True
-        if self.restore is None:
+        if self.is_copied:
             return present != self.contents
         return not all(map(is_, present, self.contents))
 
@@ -104,6 +113,13 @@ class _Version:
             self._seen[id(value)] = value
             pending += self._add_object(place, value)
 
+    def add_shallow(self, values: Iterable[object]) -> None:
+        """Add the contents of each of `values`, however many, but not of the objects in them."""
+        for value in values:
+            if id(value) not in self._seen:
+                self._seen[id(value)] = value
+                self._add_object(_NO_PLACE, value)
+
     def _is_skipped(self, value: object) -> bool:
         kind = type(value)
         if kind in CODE or issubclass(kind, type):
@@ -114,8 +130,13 @@ class _Version:
 
     def _add_object(self, place: Place, value: Any) -> list[Any]:
         """Add the contents of `value`, and return the objects among them."""
-        kind = type(value)
-        if read_state := state_reader_of(value):
+        kind: type = type(value)
+        if kind in (io.StringIO, io.BytesIO) and not value.closed:
+            restore = partial(value.__setstate__, value.__getstate__())
+            self._add_part(place, partial(_contents_of_file, value), restore, is_copied=True)
+            return []
+        # A `Queue` has all of its state in its attributes.
+        if not issubclass(kind, queue.Queue) and (read_state := state_reader_of(value)):
             self._add_part(place, lambda: [summary_of(read_state(), self._ownership)], None)
             return []
         if is_iterator(kind) or hasattr(kind, "getstate") or hasattr(kind, "tobytes"):
@@ -129,20 +150,22 @@ class _Version:
             restore = partial(_restore_entries, value, entries)
             self._add_part(place, lambda: _items_in(dict(value.items())), restore)
             return _items_in(entries)
-        if issubclass(kind, dict | list | set | deque):
+        is_container = issubclass(kind, dict | list | set | deque)
+        if is_container:
             self._add_part(place, partial(_items_in, value), saved_contents(value))
-            return _items_in(value)
-        if _may_change_in_c(kind) and _pickled_state(value) is not None:
+        elif _may_change_in_c(kind) and _pickled_state(value) is not None:
             self._add_part(
                 place, lambda: [summary_of(_pickled_state(value), self._ownership)], None
             )
-        attributes = attributes_of(value)
-        if attributes:
-            self._add_part(place, partial(_attributes_in, value), saved_contents(value))
-        return [*attributes.values(), *(parts_of(value, self._ownership) or ())]
+        if kind.__dictoffset__ or slots_of(kind):
+            self._add_part(place, partial(_attributes_in, value), saved_attributes(value))
+        held = _items_in(value) if is_container else parts_of(value, self._ownership)
+        return [*attributes_of(value).values(), *(held or ())]
 
-    def _add_part(self, place: Place, read: Callable[[], list[Any]], restore: Undo | None) -> None:
-        part = _Part(place, read, read(), restore)
+    def _add_part(
+        self, place: Place, read: _Look, restore: Undo | None, *, is_copied: bool = False
+    ) -> None:
+        part = _Part(place, read, read(), restore, is_copied or restore is None)
         self.parts.append(part)
         self.size += 10 + len(part.contents)  # A call takes as long as ten items.
 
@@ -150,15 +173,17 @@ class _Version:
         return [part for part in self.parts if part.has_changed()]
 
     def restore(self) -> None:
-        for part in self.changed():
-            if part.restore is not None:
-                with suppress(AttributeError, TypeError):  # An object rejects the assignment.
+        # The methods of a container that is put back may change later parts, its attributes.
+        for part in self.parts:
+            if part.restore is not None and part.has_changed():
+                # An object rejects the assignment, or a file is closed.
+                with suppress(AttributeError, TypeError, ValueError):
                     part.restore()
 
     def summary(self, place: Place) -> list[Any]:
         """Return the contents of `place`, with only the class of each object."""
         parts = [part for part in self.parts if part.place == place]
-        return [part.contents if part.restore is None else _marks(part.contents) for part in parts]
+        return [part.contents if part.is_copied else _marks(part.contents) for part in parts]
 
 
 class _Shipped:
@@ -218,26 +243,45 @@ class SuspectState:
             version.add(place, look)
         return version
 
-    def repeat(self, calls: Sequence[Callable[[], object]]) -> None:
-        """Make each of `calls` with each version, and then leave the state as it is now."""
+    def repeat(self, calls: Sequence[RepeatedCall]) -> list[Place]:
+        """Make each of `calls` with each version, and then leave the state as it is now.
+
+        Raise the first error that a call returns. Return the variables whose earlier versions could
+        not be tried.
+        """
         if older_threads(self._ownership):  # Their writes would be lost.
-            return
+            return []
+        changed = self.changed_places()
+        untried: set[Place] = set()
         with self._kept() as last:
             for version in (last, self._first, *self._later):
                 if not version.is_complete:
                     continue
+                version.restore()
+                untried.update(part.place for part in version.changed())
                 for make_call in calls[: _RESTORED_ITEMS_MAX // (version.size + 1)]:
                     version.restore()
-                    make_call()
+                    try:
+                        error = make_call()
+                    except Exception:
+                        if version is last:
+                            raise
+                        # It may be a lazy setup, whose other effects were not undone.
+                        untried.update(changed)
+                        continue
+                    if error is not None:
+                        raise error
+        return sorted(untried)
 
-    def growing_places(self, calls: Sequence[Callable[[], object]]) -> list[Place]:
+    def growing_places(self, calls: Sequence[RepeatedCall]) -> list[Place]:
         """Return the variables that go on changing if `calls` are repeated, unlike a cache."""
         places = self.changed_places()
         rounds = []
         with self._kept():
             for _ in range(2):
                 for make_call in calls:
-                    make_call()
+                    if error := make_call():
+                        raise error
                 rounds.append(self._present())
         return [place for place in places if rounds[0].summary(place) != rounds[1].summary(place)]
 
@@ -248,12 +292,20 @@ class SuspectState:
         # An object that is out of reach by now may have other owners.
         others = _Version(self._ownership)
         for version in (self._first, *self._later):
-            others.add_objects(Place("", "", ""), version._seen.values())
+            others.add_shallow(version._seen.values())
+        # A lazy setup that runs again would add its handler to a logger again.
+        loggers = (logging.root, *logging.root.manager.loggerDict.values())
+        others.add_shallow(log.handlers for log in loggers if isinstance(log, logging.Logger))
         try:
             yield last
         finally:
-            others.restore()
-            last.restore()
+            _restore_all(others, last)
+
+
+@uninterrupted
+def _restore_all(*versions: _Version) -> None:
+    for version in versions:
+        version.restore()
 
 
 def is_ignored(module: object, ownership: Ownership) -> bool:
@@ -299,9 +351,15 @@ def _pickled_state(value: Any) -> list[Any] | None:
 
 
 def _items_in(container: Any) -> list[Any]:
+    if isinstance(container, OrderedDict):  # It keeps its order outside the dict.
+        return [*OrderedDict.keys(container), *OrderedDict.values(container)]
     if isinstance(container, dict):
         return [*dict.keys(container), *dict.values(container)]
     return list(container)
+
+
+def _contents_of_file(file: io.StringIO | io.BytesIO) -> list[Any]:
+    return [] if file.closed else [file.getvalue(), file.tell()]
 
 
 def _attributes_in(value: object) -> list[Any]:

@@ -106,7 +106,7 @@ def audit(
     check_hidden_state(scenario, tables)
     if is_interrupted:
         return
-    check_unwatched_state(tables)
+    check_unwatched_state(scenario, tables)
     tables.confirm_steps()
     for evaluator in evaluators:
         evaluator.check_stateless()

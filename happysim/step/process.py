@@ -17,7 +17,7 @@ This module knows nothing of worlds: `Tables` numbers and caches its results.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from functools import partial
 from operator import attrgetter
 from typing import Any
@@ -31,6 +31,7 @@ from happysim.model.program_node import is_searched_program
 from happysim.model.tcp.connections import FIRST, pair_with
 from happysim.model.tcp.notices import HALF_OPEN_NOTICE, is_notice
 from happysim.model.waiting.text import is_answer
+from happysim.sandbox.suspect_state import RepeatedCall
 from happysim.sandbox.watchdog import OutOfBudget, name_interrupted_work
 from happysim.step.announcements import Moment
 from happysim.step.copied_constants import sharing_doubts
@@ -225,9 +226,10 @@ class NodeProcess(NodeFaults):
         Later steps have then changed state that cannot be inspected, such as that in `suspect`.
         """
         for run in self.first_runs:
-            self._confirm_run(run, suspect)
+            if error := self._confirm_run(run, suspect):
+                raise error
 
-    def kept_calls(self, suspect: str) -> list[Callable[[], None]]:
+    def kept_calls(self, suspect: str) -> list[RepeatedCall]:
         """Return a function for each kept run of a handler or guard, which confirms it likewise."""
         runs = [*self.first_runs, *self.later_runs]
         return [
@@ -235,17 +237,22 @@ class NodeProcess(NodeFaults):
             *(partial(self._confirm_guard, *run, suspect) for run in self.guard_runs),
         ]
 
-    def _confirm_run(self, run: FirstRun, suspect: str) -> None:
+    def _confirm_run(self, run: FirstRun, suspect: str) -> DeterminismError | None:
         again = self._run_once(run.state, run.event, run.name, run.picks).outcome
         outcome = _whole(run.outcome, run.state)
-        if again != outcome and not are_equal_but_for_copying(outcome, again):
-            raise _outside_state_error(self._where(run.name), suspect)
+        if again == outcome or are_equal_but_for_copying(outcome, again):
+            return None
+        error = _outside_state_error(self._where(run.name), suspect)
+        if again.raised and not outcome.raised:  # `SuspectState.repeat` may be to blame for that.
+            raise error
+        return error
 
     def _confirm_guard(
         self, state: NodeState, name: str, steps: tuple[str, ...], suspect: str
-    ) -> None:
-        if enabled_steps(self, self.kind.happysim_handlers.actions[name], state) != steps:
-            raise _outside_state_error(f"the guard of {self._where(name)}", suspect)
+    ) -> DeterminismError | None:
+        if enabled_steps(self, self.kind.happysim_handlers.actions[name], state) == steps:
+            return None
+        return _outside_state_error(f"the guard of {self._where(name)}", suspect)
 
     def _run_once(self, state: NodeState, event: Event, name: str, picks: Picks) -> HandlerResult:
         """Thaw the node from `state`, call its handler `name` for `event`, and freeze it again.

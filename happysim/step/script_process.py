@@ -155,19 +155,20 @@ class ScriptProcess:
             except DeterminismError as error:
                 raise self._outside_state_error("such as a global") from error
 
-    def _confirm_step(self, answers: tuple[Frozen, ...], suspect: str) -> None:
+    def _confirm_step(self, answers: tuple[Frozen, ...], suspect: str) -> Exception | None:
         """Run the script from its start up to `answers`, and compare its next request."""
         self._close_second_run()
         try:
             again = self._replay(answers, is_again=True)
-        except HappysimError:
-            raise
-        except Exception as error:
-            raise self._outside_state_error(suspect) from error
+        except HappysimError as error:
+            return error
+        except Exception:
+            return self._outside_state_error(suspect)
         finally:
             self._close_second_run()
-        if self._content(again) != self._content(self._step(answers)):
-            raise self._outside_state_error(suspect)
+        if self._content(again) == self._content(self._step(answers)):
+            return None
+        return self._outside_state_error(suspect)
 
     def _close_second_run(self) -> None:
         _, live = self._latest.pop(True, ((), None))

@@ -3,6 +3,7 @@
 import functools
 import itertools
 import types
+from dataclasses import dataclass
 
 import pytest
 
@@ -77,3 +78,14 @@ def test_reading_such_state_is_allowed():
     table = {"get": {1: 2}.get, "space": types.SimpleNamespace(most=functools.partial(max, 1))}
     table["itself"] = table
     assert verdict_with(lambda node: table["space"].most(table["get"](1), *node._seen)).holds
+
+
+def test_a_handler_may_define_a_dataclass():
+    class Definer(Node):
+        @action
+        def define(self, host):
+            @dataclass
+            class Pair:
+                first: int
+
+    assert check(always(lambda: World.of(Definer("a")))(lambda world: True)).holds

@@ -6,6 +6,7 @@ The writer of each design acts first, or late and briefly, so the first steps do
 from __future__ import annotations
 
 import asyncio
+import decimal
 import functools
 import hashlib
 import importlib
@@ -23,11 +24,17 @@ from unittest.mock import Mock
 
 import pytest
 
-from happysim import Node, Script, World, action, always, call, check, on, remote, simulate
+from happysim import Node, Script, World, action, always, call, check, explore, on, remote, simulate
 from happysim.errors import DeterminismError
+from happysim.runner.samples import as_sample
+from happysim.spec.budget import Budget, budget_sample_of
 from happysim.spec.property import PropertyError
 
 LIBRARY = """
+import logging
+from collections import OrderedDict
+
+
 class Breaker:
     def __init__(self):
         self.is_open = False
@@ -63,6 +70,45 @@ def is_within_quota():
     global calls
     calls += 1
     return calls < 1000
+
+
+class Bag:
+    pass
+
+
+class Table(dict):
+    def __init__(self):
+        self.is_open = False
+
+
+class Recent:
+    def __init__(self):
+        self.keys = OrderedDict(a=1, b=2)
+
+
+class Election:
+    winner = None
+
+    @classmethod
+    def win(cls):
+        cls.winner = "a"
+
+    @classmethod
+    def is_won(cls):
+        return cls.winner is not None
+
+
+log = logging.getLogger("breakers")
+is_set_up = False
+
+
+def set_up(is_strict):
+    global is_set_up
+    if not is_set_up:
+        if is_strict and log.handlers:
+            raise ValueError("it is set up twice")
+        log.addHandler(logging.NullHandler())
+        is_set_up = True
 """
 
 
@@ -74,10 +120,15 @@ def library(tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(folder)
     yield importlib.import_module("breakers")
     del sys.modules["breakers"]
+    logging.getLogger("breakers").handlers.clear()
 
 
-def check_with(write, read, *, steps=2, allows=(), guard=lambda: True):
-    """Check that a reader gets a true value, although it may run before or after a writer."""
+def check_with(write, read, **options):
+    return check(reads_true(write, read, **options))
+
+
+def reads_true(write, read, *, steps=2, allows=(), guard=lambda: True):
+    """Return the property that a reader gets a true value, before and after a writer."""
 
     class Writer(Node):
         count: int = 0
@@ -97,7 +148,7 @@ def check_with(write, read, *, steps=2, allows=(), guard=lambda: True):
     def pair():
         return World.of(Writer("a"), Reader("b"), allows=allows)
 
-    return check(always(pair)(lambda world: world["b"].is_fine))
+    return always(pair)(lambda world: world["b"].is_fine)
 
 
 @pytest.mark.parametrize(
@@ -174,6 +225,66 @@ def test_an_object_of_a_library_that_is_written_before_each_read_is_an_error(lib
         check_with(lambda step: setattr(breaker, "is_open", True), lambda: breaker.is_open)
 
 
+@pytest.mark.parametrize("kind", ["Bag", "Table"])
+def test_so_is_the_first_attribute_of_an_object_or_one_of_a_dict(library, kind):
+    shared = getattr(library, kind)()
+    with pytest.raises(DeterminismError, match="probably in `shared`"):
+        check_with(
+            lambda step: setattr(shared, "is_open", True), lambda: getattr(shared, "is_open", False)
+        )
+
+
+def test_so_is_the_order_of_an_ordered_dict(library):
+    recent = library.Recent()
+    with pytest.raises(DeterminismError, match="probably in `recent`"):
+        check_with(lambda step: recent.keys.move_to_end("a"), lambda: [*recent.keys] == ["b", "a"])
+    assert [*recent.keys] == ["b", "a"]
+
+
+def test_so_is_a_class_attribute_of_a_library(library):
+    with pytest.raises(DeterminismError, match=r"probably in Election\.winner"):
+        check_with(lambda step: library.Election.win(), library.Election.is_won)
+
+
+def test_so_is_a_global_of_a_library_that_a_handler_changes_itself(library):
+    with pytest.raises(DeterminismError, match="probably in the global `OWNERS` of breakers"):
+        check_with(lambda step: library.OWNERS.update(a=True), lambda: library.OWNERS)
+
+
+def test_so_is_a_file_in_memory():
+    text = io.StringIO()
+    with pytest.raises(DeterminismError, match="probably in `text`"):
+        check_with(lambda step: text.tell() or text.write("a"), lambda: text.tell())  # noqa: PLW0108
+    assert text.getvalue() == "a"
+
+
+def test_a_change_that_cannot_be_undone_prevents_a_proof():
+    context = decimal.Context()
+    verdict = check_with(lambda step: setattr(context, "prec", 3), lambda: context.prec == 3)
+    assert verdict.is_sampled
+    assert not verdict.doubts
+    assert 'allows=["state:context"]' in str(verdict)
+
+
+def test_a_second_check_does_not_pass_because_the_first_has_made_the_change(library):
+    prop = reads_true(lambda step: library.claim("a"), lambda: library.is_claimed("a"))
+    for _ in range(2):
+        with pytest.raises(DeterminismError, match="`OWNERS`"):
+            check(prop)
+
+
+def test_a_library_that_sets_itself_up_once_keeps_one_log_handler(library):
+    assert check_with(lambda step: library.set_up(False), lambda: True).holds
+    assert len(library.log.handlers) == 1
+
+
+def test_a_setup_that_cannot_be_repeated_is_not_an_error(library):
+    verdict = check_with(lambda step: library.set_up(True), lambda: True)
+    assert verdict.is_sampled
+    assert not verdict.doubts
+    assert 'allows=["state:is_set_up"]' in str(verdict)
+
+
 def test_an_object_of_a_library_that_a_later_step_resets_is_an_error(library):
     breaker = library.Breaker()
 
@@ -209,16 +320,22 @@ def test_a_counter_in_an_object_of_a_library_is_a_doubt(library):
 
 def test_a_compiled_object_that_keeps_changing_is_a_doubt():
     journal = io.BytesIO()
-    verdict = check_with(lambda step: journal.write(b"entry"), lambda: journal.tell() > 0)
+    verdict = check_with(lambda step: journal.write(b"entry"), lambda: journal.tell() < 1000)
     assert [note.waiver for note in verdict.doubts] == ["state:journal"]
 
 
 def test_a_counter_in_the_globals_of_a_library_prevents_a_proof(library):
     verdict = check_with(lambda step: None, library.is_within_quota)
-    assert not verdict.holds
+    assert verdict.is_sampled
     assert not verdict.doubts
     assert 'allows=["state:calls"]' in str(verdict)
     assert check_with(lambda step: None, library.is_within_quota, allows=["state:calls"]).holds
+
+
+def test_such_a_sample_names_the_global(library):
+    prop = reads_true(lambda step: None, library.is_within_quota)
+    verdict = as_sample(explore(prop.scenario, prop), Budget())[prop]
+    assert "the global `calls`" in budget_sample_of(verdict).missing_proof.cause
 
 
 def test_a_method_that_is_replaced_before_each_call_is_an_error():
@@ -279,6 +396,46 @@ def test_simulate_rejects_a_changed_global_but_none_that_changes_between_runs():
         settings["vote"] = vote
         assert simulate(world, until=2).broken is None
         assert votes == {"a": vote}
+
+
+moments = []
+
+
+class Ticker(Node):
+    moments: int = 0
+
+    def on_start(self, host):
+        host.set_timer("tick", 1)
+
+    @on.timer("tick")
+    def tick(self, host):
+        self.moments += 1
+
+
+def test_a_global_with_the_name_of_a_field_is_not_the_nodes():
+    moments.clear()
+    collects = always(lambda: World.of(Ticker("a")))(lambda world: not moments.append(1))
+    assert simulate(World.of(Ticker("a")), collects, until=2).broken is None
+    assert check(collects).holds
+
+
+def test_a_short_simulation_does_not_read_all_of_a_large_table():
+    reads = Mock()
+
+    class Row(dict):
+        def items(self):
+            reads(self["key"])
+            return super().items()
+
+    table = [Row(key=key) for key in range(5000)]
+
+    class Looker(Ticker):
+        @on.timer("tick")
+        def tick(self, host):
+            self.moments = len(table)
+
+    simulate(World.of(Looker("a")), until=2)
+    assert (4999,) not in [each.args for each in reads.call_args_list]
 
 
 class Store(Node):
@@ -396,3 +553,50 @@ def test_a_hash_is_an_error_only_if_a_result_depends_on_its_change(make):
             lambda: shared.digest() == first,
             steps=31,
         )
+
+
+def test_a_property_that_reports_each_state_once_leaves_no_duplicates():
+    seen = set()
+    waiting = queue.Queue()
+    text = io.StringIO()
+
+    def reports(world):
+        if (phase := world["a"].phase) not in seen:
+            seen.add(phase)
+            waiting.put(phase)
+            text.write(str(phase))
+        return True
+
+    assert check(always(phases)(reports)).holds
+    assert list(waiting.queue) == list(range(7))
+    assert waiting.unfinished_tasks == 7
+    assert text.getvalue() == "0123456"
+
+
+def test_a_property_keeps_what_it_has_collected_beside_a_large_list():
+    details = []
+    phases_of = {}
+
+    def collects(world):
+        phase = world["a"].phase
+        if phase not in phases_of.setdefault("a", []):
+            phases_of["a"].append(phase)
+        if phase == 3 and not details:
+            details.extend([number] for number in range(11_000))
+        return True
+
+    assert check(always(phases)(collects)).holds
+    assert phases_of == {"a": list(range(7))}
+
+
+def test_a_property_may_set_up_a_library_once(library):
+    done = []
+
+    def sets_up(world):
+        if not done:
+            library.set_up(True)
+            library.is_set_up = False
+            done.append(True)
+        return True
+
+    assert check(always(phases)(sets_up)).holds

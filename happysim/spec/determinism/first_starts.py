@@ -50,16 +50,17 @@ def watching_starts(function: Callable[..., Any], tables: Tables) -> Iterator[No
     if before.changed(is_quick=True):
         after = {kind: HiddenState([kind], ownership, tables.allows) for kind in kinds}
         if change := _shared_change(nodes, before, after):
-            _CHANGES.setdefault(function, {})[_setup_of(tables)] = change
+            _CHANGES.setdefault(function, {})[setup_of(tables)] = change
 
 
 def change_by_starts(function: Callable[..., Any], tables: Tables) -> Change | None:
     """Return what `watching_starts` has found for `tables` of the scenario `function`."""
     changes = _CHANGES.get(function)
-    return changes.get(_setup_of(tables)) if changes else None
+    return changes.get(setup_of(tables)) if changes else None
 
 
-def _setup_of(tables: Tables) -> _Setup:
+def setup_of(tables: Tables) -> _Setup:
+    """Return a key for the nodes of `tables` and what they are allowed."""
     return tuple((node.kind, node.made_with) for node in tables.nodes), tables.allows
 
 

@@ -16,7 +16,7 @@ from happysim.content.freeze import Frozen
 from happysim.content.snapshots.snapshot import classes_in
 from happysim.errors import DeterminismError
 from happysim.model.node import Node
-from happysim.model.note import doubt, unexplored
+from happysim.model.note import doubt, sampled, unexplored
 from happysim.model.program_node import is_program
 from happysim.sandbox.hidden_state import Change, HiddenState, hidden_state_error
 from happysim.sandbox.older_threads import (
@@ -29,7 +29,7 @@ from happysim.sandbox.open_files import guard_in_memory_databases, reject_unguar
 from happysim.sandbox.ownership import Ownership
 from happysim.sandbox.place_names import ONE_PLACE
 from happysim.sandbox.suspect_state import texts_of
-from happysim.spec.determinism.first_starts import change_by_starts
+from happysim.spec.determinism.first_starts import change_by_starts, setup_of
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.step.process import NodeProcess
@@ -40,6 +40,8 @@ from happysim.worlds.tables.tables import Tables
 _CHANGES: WeakKeyDictionary[Callable[..., Any], tuple[tuple[type, ...], Change]] = (
     WeakKeyDictionary()
 )
+# Likewise the error of `check_unwatched_state`, by the nodes and the arguments of the scenario.
+_ERRORS: WeakKeyDictionary[Callable[..., Any], dict[tuple[Any, ...], str]] = WeakKeyDictionary()
 
 
 def ownership_of(scenario: Scenario, tables: Tables, properties: Iterable[Property]) -> Ownership:
@@ -114,7 +116,7 @@ def _snapshot_of(scenario: Scenario, tables: Tables) -> HiddenState:
     threads = older_threads(ownership)
     held = {address for thread in threads for address in thread.footprint.held}
     kinds = [process.kind for process in _versions_of_nodes(tables)]
-    return HiddenState(dict.fromkeys(kinds), ownership, tables.allows, held)
+    return HiddenState(dict.fromkeys(kinds), ownership, tables.allows, held, is_quick=True)
 
 
 def _scripts_of(tables: Tables) -> list[ScriptProcess]:
@@ -173,15 +175,30 @@ def check_hidden_state(scenario: Scenario, tables: Tables, *, is_quick: bool = F
         raise hidden_state_error(changed)
 
 
-def check_unwatched_state(tables: Tables) -> None:
+def check_unwatched_state(scenario: Scenario, tables: Tables) -> None:
     """Raise `DeterminismError` if the cached steps depend on state that cannot be watched.
 
     A library's globals are mostly caches, so a change counts only if it changes a step. The same
-    goes for a replaced function, and for the globals of scripts, which often keep logs.
+    goes for a replaced function, and for the globals of scripts, which often keep logs. The error
+    is cached, as that of `check_hidden_state` is.
     """
     hidden = tables.hidden_state
     if hidden is None:
         return
+    if (errors := _ERRORS.get(scenario.function)) and (key := _key(scenario, tables)) in errors:
+        raise DeterminismError(errors[key])
+    try:
+        _repeat_steps(tables, hidden)
+    except DeterminismError as error:
+        _ERRORS.setdefault(scenario.function, {})[_key(scenario, tables)] = str(error)
+        raise
+
+
+def _key(scenario: Scenario, tables: Tables) -> tuple[Any, ...]:
+    return setup_of(tables), repr(scenario.own_arguments)
+
+
+def _repeat_steps(tables: Tables, hidden: HiddenState) -> None:
     _check_suspects(tables, hidden)
     if hidden.unwatched:
         for node in _versions_of_nodes(tables):
@@ -195,23 +212,25 @@ def _check_suspects(tables: Tables, hidden: HiddenState) -> None:
 
     State that goes on changing is not a cache, and a longer run may depend on it. In an object
     that the user's code names, that is a doubt. In a library's own globals, which may well be
-    statistics, it only prevents a proof.
+    statistics, it only prevents a proof. So does an earlier version that cannot be tried.
     """
     places = hidden.suspects.changed_places()
     if not places:
         return
     nodes = list(_versions_of_nodes(tables))
     calls = [call for node in nodes for call in node.kept_calls(texts_of(places))]
-    hidden.suspects.repeat(calls)
-    for place in hidden.suspects.growing_places(calls):
+    untried = hidden.suspects.repeat(calls)
+    growing = hidden.suspects.growing_places(calls)
+    for place in (*growing, *untried):
         word = f"{ONE_PLACE}{hidden.name_of(place)}"
-        text = f"handlers keep changing {place.text}, which the search does not save or restore"
-        if place in hidden.library_places:
-            advice = f'if no behaviour depends on it, write World.of(..., allows=["{word}"])'
-            hidden.gap = hidden.gap or f"{text}; {advice}"
-        else:
+        verb = "keep changing" if place in growing else "change"
+        text = f"handlers {verb} {place.text}, which the search does not save or restore"
+        if place in growing and place not in hidden.library_places:
             answer = "keep it in a field, or adopt it"
             nodes[0].site.assumed.add(doubt(unexplored(text), answer, waiver=word))
+        else:
+            advice = f'if no behaviour depends on it, write World.of(..., allows=["{word}"])'
+            hidden.gap = hidden.gap or sampled(f"{text}; {advice}")
 
 
 def guard_each_step(scenario: Scenario, properties: Sequence[Property]) -> bool:

@@ -71,15 +71,17 @@ class StatelessnessCheck:
         Raises `PropertyError` if a result differs.
         """
         for worlds, had_passed in (*self._recorded, *more):
-            self._repeat(worlds, had_passed)
+            if error := self._repeat(worlds, had_passed):
+                raise error
 
-    def _repeat(self, worlds: Sequence[World], had_passed: bool, cause: str = "") -> None:
+    def _repeat(
+        self, worlds: Sequence[World], had_passed: bool, cause: str = ""
+    ) -> Exception | None:
         watched = [world.watched([]) for world in worlds]
         passed = self.judge(*watched) is None
         for world in watched:
             world.end_watch(self.ended)
-        if passed != had_passed:
-            raise self.contradiction(had_passed, cause)
+        return None if passed == had_passed else self.contradiction(had_passed, cause)
 
     def contradiction(self, had_passed: bool, cause: str = "") -> PropertyError:
         """Return the error for a result that differs from the earlier one in the same state."""
