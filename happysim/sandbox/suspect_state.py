@@ -130,7 +130,7 @@ class _Version:
 
     def _add_object(self, place: Place, value: Any) -> list[Any]:
         """Add the contents of `value`, and return the objects among them."""
-        kind: type = type(value)
+        kind: Any = type(value)
         if kind in (io.StringIO, io.BytesIO) and not value.closed:
             restore = partial(value.__setstate__, value.__getstate__())
             self._add_part(place, partial(_contents_of_file, value), restore, is_copied=True)

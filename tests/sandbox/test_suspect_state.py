@@ -546,7 +546,7 @@ def test_a_weak_dictionary_is_an_error_only_if_a_result_depends_on_it(kind, entr
 def test_a_hash_is_an_error_only_if_a_result_depends_on_its_change(make):
     shared = make()
     first = shared.digest()
-    assert check_with(lambda step: shared.copy().update(b"a"), lambda: shared.digest()).holds
+    assert check_with(lambda step: shared.copy().update(b"a"), shared.digest).holds
     with pytest.raises(DeterminismError, match="shared"):
         check_with(
             lambda step: step == 30 and shared.update(b"a"),
