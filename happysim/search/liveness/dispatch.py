@@ -29,6 +29,7 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stop_reason import INTERRUPTED, STOPPED
 from happysim.spec.verdict import Unknown
+from happysim.spec.witness import IS_COMPANION
 
 
 class Job(NamedTuple):
@@ -108,6 +109,10 @@ def merged(properties: Sequence[Property], jobs: Sequence[Job], reports: list[Re
     if raising := [prop for prop in said if prop not in verdicts]:
         first = max(raising, key=lambda prop: said[prop].broken)
         verdicts[first] = said[first]
+    if reports[1:] and all(_is_reached_companion(prop, reports[0]) for prop in jobs[0].properties):
+        # That search has only shown that a monitor checks something, so it has stopped early.
+        jobs = jobs[1:]
+        reports = reports[1:]
     stops = [report.stopped for report in reversed(reports) if report.stopped]
     evidence = [report.evidence for report in reports if report.evidence]
     return replace(
@@ -120,6 +125,10 @@ def merged(properties: Sequence[Property], jobs: Sequence[Job], reports: list[Re
         warnings=tuple(dict.fromkeys(each for report in reports for each in report.warnings)),
         held_fixed=(*reports[0].held_fixed, *_unexplored_later(jobs, reports)),
     )
+
+
+def _is_reached_companion(prop: Property, report: Report) -> bool:
+    return bool(IS_COMPANION.of(prop.function)) and report[prop].holds
 
 
 def _unexplored_later(jobs: Sequence[Job], reports: Sequence[Report]) -> Iterator[Note]:

@@ -71,6 +71,36 @@ def step_trigger_witness(function: object, scenario: Scenario) -> Witness | None
     return witness._replace(holds=lambda world: fires(world, world))
 
 
+def monitor_trigger_witness(monitor: Callable[[], object], scenario: Scenario) -> Witness | None:
+    """Like `trigger_witness`, for the class `monitor`, of which a new instance is asked.
+
+    Return None if a trigger may depend on what an instance has stored.
+    """
+    function = getattr(monitor, "__call__", None)  # noqa: B004 - it is read, and not called
+    if not is_users(function) or not function.__code__.co_argcount:
+        return None
+    scope = Scope.of(function, _methods_for(function, scenario))
+    triggers = Guards(scope, is_of_step=False).of_checks()
+    if not triggers:
+        return None
+    own = [trigger.node for trigger in triggers if trigger.function is function]
+    end = max((node.end_lineno, node.end_col_offset) for node in own)
+    instance = function.__code__.co_varnames[0]
+    names = (node for node in nodes_in(scope.body) if isinstance(node, ast.Name))
+    uses = (name for name in names if name.id in (instance, "super"))
+    if any((use.lineno, use.col_offset) < end for use in uses):
+        return None
+    witness = _witness(function, triggers)
+    fires: Callable[..., bool] = witness.holds
+
+    def holds(world: World) -> bool:
+        tables = getattr(world, "tables", None)  # The world of a simulation has none.
+        processes = world.names if tables is None else tables.names
+        return any(fires(monitor(), world, name) for name in processes)
+
+    return witness._replace(holds=holds)
+
+
 def _methods_for(function: FunctionType, scenario: Scenario) -> Methods:
     return Methods([function, scenario.function, *(value for _, value in scenario.own_arguments)])
 

@@ -15,7 +15,11 @@ from happysim.sandbox.watchdog import limit_reached
 from happysim.search.checked_search import FilteredProgress
 from happysim.search.vacuity.ended_programs import ended_program_witnesses
 from happysim.search.vacuity.sources import is_users
-from happysim.search.vacuity.triggers import step_trigger_witness, trigger_witness
+from happysim.search.vacuity.triggers import (
+    monitor_trigger_witness,
+    step_trigger_witness,
+    trigger_witness,
+)
 from happysim.search.vacuity.write_only import result_witness
 from happysim.spec.evidence import Evidence, is_true
 from happysim.spec.evidence_rule import Facts, evidence_notes, vacuity_doubt
@@ -198,12 +202,14 @@ def _inferred(prop: Property, scenario: Scenario, bounds: Bounds) -> Iterator[Wi
 
 
 def _of_triggers(prop: Property, scenario: Scenario) -> Iterator[Witness]:
-    """Yield the conditions in front of the checks of `prop`, if it is an invariant or of steps."""
+    """Yield the conditions in front of the checks of `prop`, if it is a safety property."""
     if prop.sort in (Sort.ALWAYS, Sort.QUIESCENT):
         parts = PARTS.of(prop.function) or (prop,)
         yield from filter(None, (trigger_witness(each.function, scenario) for each in parts))
     elif prop.sort is Sort.STEP_ALWAYS:
         yield from filter(None, [step_trigger_witness(prop.function, scenario)])
+    elif prop.sort is Sort.MONITOR and not prop.is_of_liveness:
+        yield from filter(None, [monitor_trigger_witness(prop.function, scenario)])
 
 
 def _of_history(prop: Property, scenario: Scenario, bounds: Bounds) -> Iterator[Witness]:

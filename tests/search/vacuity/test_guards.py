@@ -8,7 +8,18 @@ from itertools import combinations
 
 import pytest
 
-from happysim import Faults, Node, World, action, always, check, explore, simulated, step_always
+from happysim import (
+    Faults,
+    Node,
+    World,
+    action,
+    always,
+    check,
+    explore,
+    monitor,
+    simulated,
+    step_always,
+)
 
 
 class Server(Node):
@@ -414,3 +425,41 @@ def test_a_worker_runs_the_copies_of_helpers():
         by = simulated(runs=2, until=5, executor=executor)
         assert len(lacks(always(calm, elects=False)(asserted_in_method), by=by)) == 1
         assert lacks(always(calm, elects=True)(asserted_in_method), by=by) == []
+
+
+def test_a_monitor_whose_checks_never_run_is_a_doubt():
+    @monitor(pair)
+    class one_leader_per_term:
+        def __init__(self):
+            self.leaders = {}
+
+        def __call__(self, world, moved):
+            node = world[moved]
+            if node.role == "leader":
+                assert self.leaders.setdefault(node.term, moved)
+
+    assert lacks(one_leader_per_term) == [ROLE]
+    assert check(one_leader_per_term).unknown
+    by = simulated(runs=2, until=5)
+    assert ROLE in lacks(one_leader_per_term, by=by)
+    electing = one_leader_per_term.over(pair, elects=True)
+    assert check(electing).holds
+    assert ROLE not in lacks(electing, by=by)
+    everything = explore(electing.scenario, always(pair, elects=True)(lambda world: True))
+    report = explore(electing.scenario, electing)
+    assert report.complete
+    assert report.worlds >= everything.worlds
+
+
+def test_a_condition_on_the_state_of_a_monitor_is_not_a_trigger():
+    @monitor(pair)
+    class remembers:
+        def __init__(self):
+            self.has_begun = False
+
+        def __call__(self, world, moved):
+            if self.has_begun:
+                assert world[moved].term >= 0
+            self.has_begun = True
+
+    assert check(remembers).holds
