@@ -70,7 +70,10 @@ from happysim.front import cli
 from tests.generated import trial
 trial._CPU_SECONDS_WITH_LIMIT = 2
 run = cli.main
-cli.main = lambda words: run(["1000" if word == "0.2" else word for word in words])
+def main(words):
+    # The default strategy would prove the counter at once.
+    return run([*words, "--seconds", "1000", "--by", "bfs"] if "0.2" in words else words)
+cli.main = main
 """
 
 
