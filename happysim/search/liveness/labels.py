@@ -125,6 +125,17 @@ class Labels:
         for rule in self.rules:
             _check(rule, tables, prop.name)
 
+    def unmatched_names(self) -> list[str]:
+        """Return the names in the rules that match none of the steps that were computed so far."""
+        steps = [self.values[self.of(choice)] for choice in self.tables.known_choices()]
+        return [
+            name
+            for rule in self.rules
+            for name in rule.steps
+            if name not in self._taken and name.rpartition(" ")[2] not in _KINDS
+            if not any(step.fits(replace(rule, steps=(name,)), self._taken) for step in steps)
+        ]
+
     def in_state(self, choice: Choice, state: int) -> Choice:
         """Return `choice` with the timer that it fires in the local `state` of its node, if any.
 

@@ -10,9 +10,10 @@ from dataclasses import replace
 from happysim.content.overriding import overriding
 from happysim.errors import ExternalError, HappysimError
 from happysim.model.external_control import THIS_THREAD, ExternalControl, RepliesDiffer
-from happysim.model.note import assumption
+from happysim.model.note import assumption, doubt, vacuous
 from happysim.sandbox.watchdog import interruptible
-from happysim.spec.report import Report
+from happysim.search.liveness.labels import Labels
+from happysim.spec.report import OwnNote, Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stop_reason import Stop
 from happysim.spec.verdict import Unknown
@@ -55,9 +56,24 @@ def audited(report: Report, used: Collection[ExternalControl]) -> Report:
         unknown = {prop: Unknown(prop, reason=_AUDIT_INTERRUPTED) for prop in unconfirmed}
         verdicts = {**report.verdicts, **unknown}
         return replace(report, verdicts=verdicts, complete=False, stopped="interrupt")
+    report = report.with_notes([*_unmatched_rules(report)])
     if any(control.has_merged for control in used):
         return replace(report, held_fixed=(*report.held_fixed, _KEYS))
     return report
+
+
+def _unmatched_rules(report: Report) -> Iterator[OwnNote]:
+    """Yield a doubt for each name in `fair=` that no step of a proof had, so it may be misspelt.
+
+    The steps of an external node are not known before the search.
+    """
+    for prop, verdict in report.verdicts.items():
+        if not (verdict.holds and prop.liveness.rules):
+            continue
+        for name in Labels(report.scenario.tables, prop).unmatched_names():
+            said = f"fair= names {name!r}, but no step has that name"
+            note = vacuous(said, said)
+            yield prop, doubt(note, "correct it, or remove it", waiver=f"unused:{name}")
 
 
 @contextmanager

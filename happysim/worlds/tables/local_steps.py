@@ -171,6 +171,10 @@ class LocalSteps:
         # The steps of the nodes whose handlers wait, of which real coroutines repeat some.
         self.step_log = self._new_step_log()
 
+    def known_choices(self) -> list[Choice]:
+        """Return the choices of the local steps that were computed so far."""
+        return [*self._choices.values()]
+
     def _new_step_log(self) -> StepLog | None:
         if not self.has_waiting_handlers or UNCONFIRMED_HANDLERS in self.allows:
             return None
