@@ -56,6 +56,7 @@ class Guard:
         self._own = item.config.stash.setdefault(_RESOURCES, OwnResources(has_older_servers=True))
         self.stopped = ""
         self.is_lifted = False
+        self._older_threads: set[threading.Thread] = set()
         if factory := getattr(item.config, "_tmp_path_factory", None):
             self._own.folders.add(factory.getbasetemp())
         if cache_of_pytest := getattr(item.config, "cache", None):
@@ -76,16 +77,23 @@ class Guard:
         thread = threading.current_thread()
         outer = _OF_THREADS.get(thread)
         _OF_THREADS[thread] = self
+        self._older_threads = set(threading.enumerate())
         _ACTIVE.append(self)
         try:
             with self._own.on_loopback(), overriding(atexit, "register", _register_at_exit):
                 yield
         finally:
+            self.adopt_threads()
             _ACTIVE.remove(self)
             if outer is None:
                 del _OF_THREADS[thread]
             else:
                 _OF_THREADS[thread] = outer
+
+    def adopt_threads(self) -> None:
+        """Guard the threads that have started in `active`. Python 3.11 may not audit a start."""
+        for thread in set(threading.enumerate()) - self._older_threads:
+            _OF_THREADS.setdefault(thread, self)
 
     def add_fixture(self, name: str) -> None:
         """Record that the real run has set up the wider fixture `name`."""
@@ -124,6 +132,8 @@ def _guard_here() -> Guard | None:
         return None
     if is_pooled(thread):  # It also works for later tests.
         return _ACTIVE[-1] if _ACTIVE else None
+    if _ACTIVE and thread not in _OF_THREADS:
+        _ACTIVE[-1].adopt_threads()
     guard = _OF_THREADS.get(thread)
     return None if guard is None or guard.is_lifted else guard
 
