@@ -149,6 +149,8 @@ class Provers:
     def _take_turn(self) -> None:
         if not self._is_turn_of_retries():
             self.real.take_turn()
+            # A ladder might never reach a bug that the real steps have shown.
+            self.mark_decided(self.real.decided)
             return
         if self._retries is None:
             # Only a model with handlers that wait may import their scheduler.
