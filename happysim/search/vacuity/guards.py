@@ -17,6 +17,7 @@ from typing import Any, Literal, NamedTuple
 
 from happysim.search.vacuity import shapes
 from happysim.search.vacuity.helpers import Scope
+from happysim.search.vacuity.restatements import denies_guard
 from happysim.search.vacuity.shapes import nodes_in
 
 How = Literal["true", "false", "nonempty", "nonzero", "called"]
@@ -104,8 +105,9 @@ class Guards:
                 case ast.If(test, [ast.Continue() | ast.Return(None | ast.Constant(True))], []):
                     if self._is_down(test):
                         continue
-                    if self._has_check(block[at + 1 :]) and (guard := self._guard(test, "false")):
-                        return [*found, *guard]
+                    rest = block[at + 1 :]
+                    if self._has_check(rest) and (guard := self._guard(test, "false")):
+                        return self._unless_denied([*found, *guard], test, rest)
             triggers = self._of_statement(statement)
             if triggers is None:
                 return None
@@ -126,16 +128,29 @@ class Guards:
                 return self._of_test(test)
             case ast.If(test, body, []):
                 return self._of_if(test, body)
-            case ast.For(iter=items, body=body, orelse=[]):
-                inner = self._of_block(body)
-                return self._of_loop(items, inner) if self._has_check(body) else inner
+            case ast.For(target, items, body, []):
+                return self._of_for(target, items, body)
         return None
+
+    def _of_for(self, target: ast.expr, items: ast.expr, body: list[ast.stmt]) -> Triggers:
+        inner = self._of_block(body)
+        outer = self._of_loop(items, inner) if self._has_check(body) else inner
+        return inner if outer is inner else self._unless_denied(outer, target, body)
+
+    def _unless_denied(
+        self, triggers: Triggers, header: ast.expr, block: Sequence[ast.stmt]
+    ) -> Triggers:
+        """Return the `triggers` of a guard, unless its `block` says that it never holds."""
+        conditions = [trigger.node for trigger in triggers or ()]
+        if conditions and denies_guard(self._scope, header, conditions, block):
+            return None
+        return triggers
 
     def _of_if(self, test: ast.expr, body: list[ast.stmt]) -> Triggers:
         if self._is_up(test):
             return self._of_block(body)
         if self._has_check(body):
-            return self._guard(test, "true")
+            return self._unless_denied(self._guard(test, "true"), test, body)
         return [] if self._of_block(body) == [] else self._of_failure(test)
 
     def _of_loop(self, items: ast.expr, inner: Triggers) -> Triggers:
@@ -172,14 +187,18 @@ class Guards:
                 return self._of_test(ast.BoolOp(ast.Or(), rest) if rest[1:] else rest[0])
             case ast.BoolOp(ast.Or(), [first, then, *_]) if self._is_test(then):
                 return self._guard(first, "false")
+            case ast.IfExp(first, then, ast.Constant(True)):
+                return self._of_if(first, [ast.Return(then)])
+            case ast.IfExp(first, ast.Constant(True), then):
+                return self._of_test(ast.BoolOp(ast.Or(), [first, then]))
             case ast.Call(ast.Name("all"), [ast.GeneratorExp() | ast.ListComp() as each]):
                 inner = self._of_test(each.elt)
                 return self._of_loops(each.generators, inner) if self._is_test(each.elt) else inner
             case ast.Compare(count, [ast.LtE() | ast.Lt() as sign], [ast.Constant(int(limit))]):
                 return self._of_count(count, limit - isinstance(sign, ast.Lt))
-            case ast.Compare(count, [ast.Eq()], [other]) if _are_distinct(count, other):
+            case ast.Compare(count, [ast.Eq()], [other]) if shapes.are_distinct(count, other):
                 return self._of_count(count, 1)
-            case ast.Compare(items, [ast.Eq()], [other]) if _is_sorted_copy(other, items):
+            case ast.Compare(items, [ast.Eq()], [other]) if shapes.is_sorted_copy(other, items):
                 return self._at(items, "nonempty")
         return self._in_helpers(test, Guards.of_checks)
 
@@ -202,7 +221,7 @@ class Guards:
 
     def _of_count(self, count: ast.expr, most: int) -> Triggers:
         """Return the condition for `count <= most` to check anything: that `count` is not 0."""
-        is_count = all(map(_is_count, self._scope.inlined(count)))
+        is_count = all(map(shapes.is_count, self._scope.inlined(count)))
         return self._at(count, "nonzero") if is_count and most > 0 else None
 
     def _is_test(self, node: ast.expr) -> bool:
@@ -217,14 +236,15 @@ class Guards:
         return isinstance(node, ast.Compare | ast.UnaryOp | ast.BoolOp)
 
     def _calls_check(self, call: ast.expr) -> bool:
-        helpers = self._scope.callees(call)
+        helpers = [] if shapes.has_flag(call) else self._scope.callees(call)
         return bool(helpers) and all(self._in(helper)._is_check() for helper in helpers)
 
     def _calls_assertion(self, value: ast.AST) -> bool:
-        """Return whether a helper that computes `value` also asserts something."""
+        """Return whether a helper that computes `value` also asserts or raises."""
         calls = (node for node in ast.walk(value) if isinstance(node, ast.Call))
         helpers = (helper for call in calls for helper in self._scope.callees(call))
-        return any(type(node) is ast.Assert for each in helpers for node in nodes_in(each.body))
+        nodes = (node for helper in helpers for node in nodes_in(helper.body))
+        return any(isinstance(node, ast.Assert | ast.Raise) for node in nodes)
 
     def _is_check(self) -> bool:
         """Return whether this helper can pass or fail, rather than report or describe a failure."""
@@ -246,7 +266,7 @@ class Guards:
 
     def _has_check(self, block: Sequence[ast.stmt]) -> bool:
         """Return whether `block` has a check that can pass or fail, rather than always failing."""
-        if shapes.always_fails(block):
+        if shapes.may_always_fail(block, self._calls_check):
             return False
         for node in nodes_in(block):
             match node:
@@ -264,6 +284,7 @@ class Guards:
 
     def _of_some(self, value: ast.expr, how: How) -> Triggers:  # noqa: PLR0911 - as `_of_test`
         """Return the conditions of which one must hold for `value` to be true or nonempty."""
+        value = value.value if isinstance(value, ast.NamedExpr) else value
         if self._is_up(value):
             return None
         if shapes.is_collection(value) if how == "nonempty" else self.is_simple(value):
@@ -273,10 +294,14 @@ class Guards:
         match value:
             case ast.UnaryOp(ast.Not(), operand):
                 return self._of_lack(operand)
+            case ast.Call(ast.Name("filter"), [selects, _]):
+                return self._of_filter(value, selects)
             case ast.BoolOp(ast.And(), parts):
                 first = next((part for part in parts if not self._is_up(part)), parts[0])
                 return self._of_some(first, "true")
-            case ast.Compare(left, [sign], [ast.Constant(limit)]) if _excludes_empty(sign, limit):
+            case ast.Compare(left, [sign], [ast.Constant(limit)]) if shapes.excludes_empty(
+                sign, limit
+            ):
                 return self._of_some(left, "nonzero" if limit is not None else "true")
             case ast.Call(ast.Name("any" | "sum"), [ast.GeneratorExp(element, loops)]):
                 return self._of_some(element, "true") or self._of_loops(loops, None)
@@ -290,6 +315,13 @@ class Guards:
                 )
         return self._in_helpers(value, partial(Guards._of_result, how=how)) or None
 
+    def _of_filter(self, call: ast.expr, selects: ast.expr) -> Triggers:
+        """Return the conditions for the `call` of `filter(selects, ...)` to give an item."""
+        if isinstance(selects, ast.Lambda):
+            return self._of_some(selects.body, "true")
+        has_trigger = self._of_some(ast.Call(selects, [], []), "true")
+        return self._at(call, "nonempty") if has_trigger else None
+
     def _of_lack(self, test: ast.expr) -> Triggers:
         """Return the conditions of which one must hold for `test` to be false."""
         if self._is_negative(test):
@@ -301,7 +333,7 @@ class Guards:
                 return self._of_some(value, "true")
             case ast.BoolOp(ast.Or(), parts):
                 return self._of_lack(next((e for e in parts if not self._is_down(e)), parts[0]))
-            case ast.Compare(count, [sign], [ast.Constant(limit)]) if _is_count(count):
+            case ast.Compare(count, [sign], [ast.Constant(limit)]) if shapes.is_count(count):
                 is_few = isinstance(sign, ast.Lt | ast.LtE) or (
                     isinstance(sign, ast.Eq) and not limit
                 )
@@ -340,39 +372,3 @@ class Guards:
             case ast.AnnAssign(ast.Name(), value=ast.expr() as value):
                 return self._of_some(value, how)
         return None
-
-
-def _is_count(count: ast.expr) -> bool:
-    match count:
-        case ast.Call(ast.Name("len" | "sum") | ast.Attribute(attr="count")):
-            return True
-    return False
-
-
-def _are_distinct(first: ast.expr, second: ast.expr) -> bool:
-    """Return whether the two are `len(items)` and `len(set(items))`, in either order."""
-    for size, distinct in ((first, second), (second, first)):
-        match size, distinct:
-            case ast.Call(ast.Name("len"), [items]), ast.Call(
-                ast.Name("len"), [ast.Call() as made]
-            ):
-                if ast.unparse(made) == f"set({ast.unparse(items)})":
-                    return True
-    return False
-
-
-def _is_sorted_copy(copy: ast.expr, items: ast.expr) -> bool:
-    """Return whether `copy` is `sorted(items)` or `sorted(set(items))`."""
-    text = ast.unparse(items)
-    return ast.unparse(copy) in (f"sorted({text})", f"sorted(set({text}))")
-
-
-def _excludes_empty(sign: ast.cmpop, limit: object) -> bool:
-    """Return whether a comparison with `limit` says that a value is not None, or not 0."""
-    if limit is None:
-        return isinstance(sign, ast.IsNot)
-    if type(limit) is not int:
-        return False
-    if limit == 0:
-        return isinstance(sign, ast.Gt | ast.NotEq)
-    return limit > 0 and isinstance(sign, ast.Gt | ast.GtE | ast.Eq)

@@ -122,6 +122,8 @@ class Scope:
                 yield from (ast.UnaryOp(sign, inner) for inner in self.inlined(operand))
             case ast.Compare(left, signs, others):
                 yield from (ast.Compare(inner, signs, others) for inner in self.inlined(left))
+            case ast.NamedExpr(_, inner):
+                yield from self.inlined(inner)
             case ast.Name(name) if (own := self.assigned(name)) and (scope := self.deeper()):
                 yield from scope.inlined(own)
             case ast.Call() if helpers := self.callees(value):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import ast
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 COLLECTS = frozenset({"add", "append", "extend", "setdefault", "update"})
 _CONTAINERS = frozenset({"Counter", "dict", "frozenset", "list", "set", "tuple"})
@@ -95,16 +95,43 @@ def is_empty(value: ast.expr | None) -> bool:
     return value is None
 
 
-def always_fails(block: Sequence[ast.stmt]) -> bool:
-    """Return whether `block` ends in a failure, and no statement may leave it before that."""
-    if any(
-        isinstance(node, ast.Return | ast.Continue | ast.Break) for node in nodes_in(block[:-1])
-    ):
-        return False
+def may_always_fail(block: Sequence[ast.stmt], is_check: Callable[[ast.expr], bool]) -> bool:
+    """Return whether each way through `block` may end in a failure.
+
+    A last call may be one, as `pytest.fail()` is, unless it collects a value or `is_check`.
+    """
+    for node in nodes_in(block[:-1]):
+        if isinstance(node, ast.Return | ast.Continue | ast.Break) and not _is_failure(node):
+            return False
     match block:
-        case [*_, ast.Raise() | ast.Assert(ast.Constant(False))]:
+        case [*_, ast.If(_, body, orelse)]:
+            return may_always_fail(body, is_check) and may_always_fail(orelse, is_check)
+        case [*_, ast.Expr(ast.Call(function) as call)]:
+            return getattr(function, "attr", "") not in COLLECTS and not is_check(call)
+    return bool(block) and _is_failure(block[-1])
+
+
+def _is_failure(statement: ast.stmt) -> bool:
+    match statement:
+        case ast.Raise() | ast.Assert(ast.Constant(False)):
             return True
-        case [*_, ast.Return(ast.Constant(False | str()) | ast.JoinedStr())]:
+        case ast.Return(ast.Constant(False | str()) | ast.JoinedStr()):
+            return True
+    return False
+
+
+def has_flag(call: ast.expr) -> bool:
+    """Return whether `call` passes `True` or `False`, by which it may always fail."""
+    if not isinstance(call, ast.Call):
+        return False
+    arguments = [*call.args, *(keyword.value for keyword in call.keywords)]
+    return any(type(getattr(argument, "value", None)) is bool for argument in arguments)
+
+
+def is_count(count: ast.expr) -> bool:
+    """Return whether `count` is a call of `len`, `sum` or a method `count`."""
+    match count:
+        case ast.Call(ast.Name("len" | "sum") | ast.Attribute(attr="count")):
             return True
     return False
 
@@ -132,3 +159,32 @@ def _root_of(part: ast.expr) -> str | None:
     while isinstance(part, ast.Subscript):
         part = part.value
     return part.id if isinstance(part, ast.Name) else None
+
+
+def are_distinct(first: ast.expr, second: ast.expr) -> bool:
+    """Return whether the two are `len(items)` and `len(set(items))`, in either order."""
+    for size, distinct in ((first, second), (second, first)):
+        match size, distinct:
+            case ast.Call(ast.Name("len"), [items]), ast.Call(
+                ast.Name("len"), [ast.Call() as made]
+            ):
+                if ast.unparse(made) == f"set({ast.unparse(items)})":
+                    return True
+    return False
+
+
+def is_sorted_copy(copy: ast.expr, items: ast.expr) -> bool:
+    """Return whether `copy` is `sorted(items)` or `sorted(set(items))`."""
+    text = ast.unparse(items)
+    return ast.unparse(copy) in (f"sorted({text})", f"sorted(set({text}))")
+
+
+def excludes_empty(sign: ast.cmpop, limit: object) -> bool:
+    """Return whether a comparison with `limit` says that a value is not None, or not 0."""
+    if limit is None:
+        return isinstance(sign, ast.IsNot)
+    if type(limit) is not int:
+        return False
+    if limit == 0:
+        return isinstance(sign, ast.Gt | ast.NotEq)
+    return limit > 0 and isinstance(sign, ast.Gt | ast.GtE | ast.Eq)

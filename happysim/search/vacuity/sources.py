@@ -31,7 +31,14 @@ def definition_of(code: CodeType, file: str) -> Definition | None:
     syntax = syntax_of(file)
     definitions = _definitions(syntax.tree) if syntax else {}
     found = definitions.get((code.co_name, code.co_firstlineno, code.co_argcount), [])
+    if len(found) > 1:
+        names = list(code.co_varnames[: code.co_argcount])
+        found = [definition for definition in found if _parameters_of(definition) == names]
     return found[0] if len(found) == 1 else None
+
+
+def _parameters_of(definition: Definition) -> list[str]:
+    return [parameter.arg for parameter in (*definition.args.posonlyargs, *definition.args.args)]
 
 
 @lru_cache(maxsize=32)
@@ -40,7 +47,7 @@ def _definitions(tree: ast.AST) -> dict[tuple[str, int, int], list[Definition]]:
     for node in ast.walk(tree):
         if isinstance(node, Definition):
             line = min(each.lineno for each in (node, *getattr(node, "decorator_list", ())))
-            count = len(node.args.posonlyargs) + len(node.args.args)
+            count = len(_parameters_of(node))
             found.setdefault((getattr(node, "name", "<lambda>"), line, count), []).append(node)
     return found
 

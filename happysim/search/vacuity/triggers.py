@@ -79,7 +79,7 @@ def monitor_trigger_witness(monitor: Callable[[], object], scenario: Scenario) -
     function = getattr(monitor, "__call__", None)  # noqa: B004 - it is read, and not called
     if not is_users(function) or not function.__code__.co_argcount:
         return None
-    scope = Scope.of(function, _methods_for(function, scenario))
+    scope = Scope.of(function, _methods_for(monitor, scenario))
     triggers = Guards(scope, is_of_step=False).of_checks()
     if not triggers:
         return None
@@ -87,7 +87,10 @@ def monitor_trigger_witness(monitor: Callable[[], object], scenario: Scenario) -
     end = max((node.end_lineno, node.end_col_offset) for node in own)
     instance = function.__code__.co_varnames[0]
     names = (node for node in nodes_in(scope.body) if isinstance(node, ast.Name))
-    uses = (name for name in names if name.id in (instance, "super"))
+    assignments = (node for node in nodes_in(scope.body) if isinstance(node, ast.Assign))
+    targets = (target for assignment in assignments for target in assignment.targets)
+    stores = {part for target in targets for part in ast.walk(target)}
+    uses = (name for name in names if name.id in (instance, "super") and name not in stores)
     if any((use.lineno, use.col_offset) < end for use in uses):
         return None
     witness = _witness(function, triggers)
@@ -101,8 +104,8 @@ def monitor_trigger_witness(monitor: Callable[[], object], scenario: Scenario) -
     return witness._replace(holds=holds)
 
 
-def _methods_for(function: FunctionType, scenario: Scenario) -> Methods:
-    return Methods([function, scenario.function, *(value for _, value in scenario.own_arguments)])
+def _methods_for(code: object, scenario: Scenario) -> Methods:
+    return Methods([code, scenario.function, *(value for _, value in scenario.own_arguments)])
 
 
 def _by_function(triggers: Sequence[Trigger]) -> dict[FunctionType, list[Trigger]]:

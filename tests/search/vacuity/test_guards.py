@@ -196,6 +196,33 @@ def above_zero(world):
         assert world["a"].term == 2
 
 
+def over_filter(world):
+    return all(node.log for node in filter(Server.leads, world.nodes(Server)))
+
+
+def over_filter_with_lambda(world):
+    for node in filter(lambda node: node.role == "leader", world.nodes(Server)):
+        assert node.log
+
+
+def if_else(world):
+    return all(has_log(node) if node.leads() else True for node in world.nodes(Server))
+
+
+def else_if(world):
+    return True if not world["a"].leads() else has_log(world["a"])
+
+
+def with_walrus(world):
+    if found := leaders(world):
+        assert found[0].log
+
+
+def excludes_the_other(world):
+    if world["a"].role == "leader":
+        assert world["b"].role != "leader"
+
+
 ROLE = "`node.role == 'leader'` was never true"
 LACKS = {
     with_function: "`is_leader(node)` was never true",
@@ -215,6 +242,12 @@ LACKS = {
     asserted_in_method: "`self.leads()` was never true",
     delegated: "`leader_count(world)` was always 0",
     with_nested_helpers: ROLE,
+    over_filter: "`filter(Server.leads, world.nodes(Server))` was always empty",
+    over_filter_with_lambda: ROLE,
+    if_else: "`node.leads()` was never true",
+    else_if: "`not world['a'].leads()` was never false",
+    with_walrus: ROLE,
+    excludes_the_other: "`world['a'].role == 'leader'` was never true",
     in_order: "`log` was always empty",
     above_zero: "`world['a'].log` was always empty",
 }
@@ -298,9 +331,80 @@ def recursive(world):
         assert world["a"].log
 
 
+def fails_after_an_if(world):
+    for node in corrupt(world):
+        if node.log:
+            sys.stdout.write(str(node.log))
+        pytest.fail("it is corrupt")
+
+
+def fails_in_either_branch(world):
+    if world["a"].is_corrupt:
+        if world["a"].log:
+            raise AssertionError("it has corrupt entries")
+        else:
+            raise AssertionError("it is corrupt")
+
+
+def has_two_messages(world):
+    for node in corrupt(world):
+        if node.log:
+            return "it has corrupt entries"
+        return "it is corrupt"
+    return True
+
+
+def fail_if(condition):
+    if condition:
+        raise AssertionError
+
+
+def fails_by_a_constant(world):
+    if world["a"].is_corrupt:
+        fail_if(True)
+
+
+def denies_its_filter(world):
+    for server in corrupt(world):
+        assert not server.is_corrupt, server.name
+
+
+def denies_a_copy(world):
+    found = corrupt(world)
+    if not found:
+        return
+    names = [node.name for node in found]
+    assert not names, names
+
+
+def denies_its_walrus(world):
+    if found := corrupt(world):
+        assert len(found) == 0, found
+
+
+def validated(node):
+    if len(node.log) > node.term:
+        raise AssertionError(node.name)
+    return node
+
+
+def raises_in_a_value(world):
+    node = validated(world["a"])
+    if node.leads():
+        assert node.log
+
+
 @pytest.mark.parametrize(
     "function",
     [
+        fails_after_an_if,
+        fails_in_either_branch,
+        has_two_messages,
+        fails_by_a_constant,
+        denies_its_filter,
+        denies_a_copy,
+        denies_its_walrus,
+        raises_in_a_value,
         none_is_corrupt,
         returns_for_each,
         reports_each,
@@ -312,6 +416,11 @@ def recursive(world):
 )
 def test_a_bad_state_that_never_occurs_stays_a_pass_behind_a_helper(function):
     assert check(always(pair)(function)).holds
+
+
+def test_a_lambda_is_read_although_its_line_has_another():
+    prop = always(pair)(lambda w: all(n.log for n in filter(lambda n: n.leads(), w.nodes(Server))))
+    assert lacks(prop) == ["`n.leads()` was never true"]
 
 
 def test_a_recursive_helper_is_read_to_an_end():
@@ -463,3 +572,37 @@ def test_a_condition_on_the_state_of_a_monitor_is_not_a_trigger():
             self.has_begun = True
 
     assert check(remembers).holds
+
+
+def test_a_monitor_may_store_something_before_its_condition():
+    @monitor(pair)
+    class stores_first:
+        def __init__(self):
+            self.terms = {}
+
+        def __call__(self, world, moved):
+            node = world[moved]
+            self.terms[moved] = node.term
+            if node.role == "leader":
+                assert node.term == max(self.terms.values())
+
+    assert lacks(stores_first) == [ROLE]
+
+
+def test_a_check_in_a_method_of_a_monitor_counts():
+    @monitor(pair)
+    class checks_in_method:
+        def __init__(self):
+            self.terms = {}
+
+        def __call__(self, world, moved):
+            node = world[moved]
+            if node.role == "leader":
+                assert node.log
+            self.terms[moved] = self.term_of(node)
+
+        def term_of(self, node):
+            assert node.term <= 2
+            return node.term
+
+    assert check(checks_in_method).holds
