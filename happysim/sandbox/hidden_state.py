@@ -23,6 +23,7 @@ from happysim.sandbox.named_places import (
     AttributeNames,
     MutatedResults,
     Walk,
+    variables_held_by,
     variables_of_library,
     walk_of,
 )
@@ -92,13 +93,13 @@ class HiddenState:
     caches of their own. Their state is among the `suspects`, as are functions and methods.
     The places that `allows` names may change. So may the objects whose addresses are `of_threads`,
     because a running thread holds them. If it `is_quick`, only the first part of a large value is
-    ever compared, because reading all of it takes longer than a short run.
+    ever compared, and nothing of a shipped protocol, because that takes longer than a short run.
 
     Attributes:
         guards_steps: Whether each new step is made by `guarded`, which is slow.
         unwatched: Names the state that handlers can reach but that is not compared, such as that
             of compiled code.
-        library_places: The suspects that are globals or class attributes of a library.
+        library_places: The suspects that are variables of a library.
         gap: Why the state of a library prevents a proof, or "".
         may_miss_calls: Whether handlers have a way to call functions that no code names, which
             only an observer sees.
@@ -131,6 +132,7 @@ class HiddenState:
         ]
         # By place and by the address of its holder, because two closures can have one name.
         self._watched: dict[tuple[Place, int], _Watched] = {}
+        self._of_libraries: dict[tuple[str, int], Callable[[], Any]] = {}
         self._places: set[Place] = set()
         # Each variable that must not change, with its first summary.
         self._before: list[tuple[_Watched, Any]] = []
@@ -177,10 +179,7 @@ class HiddenState:
         code = frame.f_code
         owner = self.ownership.of_frame(frame)
         if owner is Owner.LIBRARY:
-            if _is_aside(frame):
-                return is_free_module(frame.f_globals.get("__name__"))
-            self.unwatched.add(f"the package `{package_of(frame)}`")
-            self._watch_library(variables_of_library(frame))
+            return self._on_library_call(frame)
         if owner is not Owner.USER:
             return True
         if id(code) in self._inner_code:  # Its globals are watched, and its cells end with a step.
@@ -194,12 +193,35 @@ class HiddenState:
             self._watch_call(kind, frame, function)
         return function is None or set(code.co_freevars) <= {"__class__"}
 
+    def _on_library_call(self, frame: FrameType) -> bool:
+        """Like `_on_call`, for the function of a library."""
+        code = frame.f_code
+        function = function_of(frame)
+        if function not in self._called:
+            if _is_aside(frame):
+                return is_free_module(frame.f_globals.get("__name__"))
+            self.unwatched.add(f"the package `{package_of(frame)}`")
+            if not self._may_suspect(package_of(frame)):
+                return True
+            self._watch_library(variables_of_library(frame))
+            if function is None or id(code) in self._inner_code:
+                return True
+            self._note_call(code, function)
+            if _may_be_temporary(frame):
+                return True
+            self._watch_library(variables_held_by(function))
+        return set(code.co_freevars) <= {"__class__"}
+
     def _count_call(self) -> None:
         """Look for a change after a call of a handler, because a later one may undo it."""
         if self._earlier_change is None and self._tripwire.is_tripped():
             self._earlier_change = sandboxed(None, self._change_of_values)
         self._calls += 1
-        if self._calls >= self._next_comparison and not self._is_quick:
+        if self._is_quick:
+            return
+        if self.suspects.may_have_brief_change():
+            sandboxed(None, self.suspects.note_brief_change)
+        if self._calls >= self._next_comparison:
             self._next_comparison = self._calls + 1 + int(self._calls * _INTERVAL)
             sandboxed(None, self.suspects.note_version)
 
@@ -208,18 +230,22 @@ class HiddenState:
         plain = [pair for pair in self._before if not isinstance(pair[0].look, MutatedResults)]
         return self._change_among(plain) or self._large_change()
 
+    def _may_suspect(self, package: str) -> bool:
+        if self._is_quick:  # No call will be repeated.
+            return False
+        return package not in _OF_VALUES and not is_ignored(package, self.ownership)
+
     def _watch_library(self, variables: Mapping[Place, Callable[[], Any]]) -> None:
         """Add the `variables` of libraries to the suspects."""
-        if self._is_quick:  # No call will be repeated.
-            return
         for place, look in variables.items():
-            package = place.owner.partition(".")[0]
-            if package in _OF_VALUES or is_ignored(package, self.ownership):
+            key = place.name, id(_holder_of(look))  # Two functions may share a cell.
+            if key in self._of_libraries or not self._may_suspect(place.owner.partition(".")[0]):
                 continue
-            if place not in self.library_places and type(look()) not in CODE:
+            if type(look()) not in CODE:
+                self._of_libraries[key] = look
                 self.library_places.add(place)
                 if not self._is_allowed(place):
-                    self.suspects.add(place, look)
+                    self.suspects.add(place, look, is_of_library=True)
 
     def _arm(self) -> None:
         """Begin to compare the new variables after each call, and the opaque objects in them."""
@@ -246,14 +272,17 @@ class HiddenState:
             self._before.append((_Watched(kind, place, read), self._summary_of(read)))
             self._tripwire.add(read)
         else:
-            self.suspects.add(place, lambda: value)
+            self.suspects.add(place, lambda: value, is_of_library=True)
 
     def _watch_call(self, kind: type, frame: FrameType, function: FunctionType | None) -> None:
         walk = Walk(self.ownership, self._visited)
         walk.follow_call(frame, function)
         self._add({kind: walk})
-        _, *inner = nested_code(frame.f_code)
-        self._inner_code |= {id(code): code for code in inner}
+        self._note_call(frame.f_code, function)
+
+    def _note_call(self, code: CodeType, function: FunctionType | None) -> None:
+        _, *inner = nested_code(code)
+        self._inner_code |= {id(nested): nested for nested in inner}
         if function is not None:
             self._called.add(function)
 
@@ -268,6 +297,8 @@ class HiddenState:
         for kind, walk in walks.items():
             self._places.update(walk.places)
             for place, look in walk.places.items():
+                if self._is_quick and place.owner.startswith(SHIPPED):
+                    continue
                 key = place, id(_holder_of(look))
                 if key not in self._watched:
                     new.setdefault(key, _Watched(kind, place, look))

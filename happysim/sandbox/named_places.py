@@ -359,9 +359,22 @@ def _imported(code: CodeType, space: dict[str, Any]) -> Iterator[dict[str, Any]]
 
 def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list[Any]:
     """Add the non-local variables that `function` names to `found`, and return their values."""
+    values = _in_globals(function.__code__, function.__globals__, found, ownership)
+    return values + _held_by(function, found)
+
+
+def variables_held_by(function: FunctionType) -> _Places:
+    """Return the closure variables, the attributes and the defaults of `function`."""
+    found: _Places = {}
+    _held_by(function, found)
+    return found
+
+
+def _held_by(function: FunctionType, found: _Places) -> list[Any]:
+    """Add the variables that `function` itself holds to `found`, and return their values."""
     where = function.__qualname__
     module = str(function.__globals__.get("__name__"))
-    values = _in_globals(function.__code__, function.__globals__, found, ownership)
+    values = []
     outer = f"{module}.{function.__code__.co_qualname}".rpartition(".<locals>")[0]
     for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
         look = Attribute(cell, "cell_contents")
@@ -369,7 +382,7 @@ def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list
         found[Place(outer or module, name, f"`{name}` in the closure of {where}")] = look
     if vars(function).keys() - _OUR_ATTRIBUTES:
         place = _part_of(function, "__dict__", f"the attributes of {where}")
-        found[place] = partial(dict, vars(function))
+        found[place] = partial(vars, function)
     defaults = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
     if any(type(each) not in ATOMS for each in defaults):
         place = _part_of(function, "__defaults__", f"a default argument of {where}")

@@ -11,10 +11,12 @@ import io
 import logging
 import queue
 import sys
+import threading
 from builtins import id  # A check for determinism replaces the builtin.
-from collections import OrderedDict, deque
+from collections import Counter, OrderedDict, deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from functools import partial
 from operator import is_
 from typing import Any, NamedTuple
@@ -41,7 +43,8 @@ from happysim.sandbox.value_summaries import (
 SHIPPED = "happysim."
 # The objects of these packages only record what happens, or they hold a whole session.
 _RECORDERS = frozenset(
-    {"opentelemetry", "prometheus_client", "unittest", "_pytest", "pluggy", "hypothesis"}
+    {"opentelemetry", "prometheus_client", "rich", "tqdm"}
+    | {"unittest", "_pytest", "pluggy", "hypothesis"}
     | {"threading", "concurrent", "asyncio", "multiprocessing", "os", "typing"}
 )
 # A version with more objects is incomplete, so it cannot be put back.
@@ -49,6 +52,13 @@ _OBJECTS_MAX = 5 * PARTS_MAX
 # The versions between the first and the last are recorded only for this much state.
 _SMALL_ITEMS_MAX = PARTS_MAX
 _VERSIONS_MAX = 8
+# A library's object gets a version for each of its first changes, because a later step may undo
+# one. A cache changes all the time, and must leave versions for other objects.
+_CHANGES_OF_PART_MAX = 4
+_BRIEF_VERSIONS_MAX = 12
+# The items that may be compared for that: about 0.1 s of work, and a few more with each call.
+_FIRST_WORK = 1_000_000
+_WORK_PER_CALL = 32
 # The items that may be put back for the repeated calls with one version, about 0.1 s of work.
 _RESTORED_ITEMS_MAX = 2_000_000
 # The newest protocol under which buffers give their data as plain bytes.
@@ -139,7 +149,10 @@ class _Version:
         if not issubclass(kind, queue.Queue) and (read_state := state_reader_of(value)):
             self._add_part(place, lambda: [summary_of(read_state(), self._ownership)], None)
             return []
-        if is_iterator(kind) or hasattr(kind, "getstate") or hasattr(kind, "tobytes"):
+        if issubclass(kind, threading.local):  # It has a dict for each thread.
+            return [threading.local.__getattribute__(value, "__dict__")]
+        has_data = hasattr(kind, "getstate") or hasattr(kind, "tobytes")
+        if has_data or is_iterator(kind) or kind is ContextVar:
             self._add_part(place, lambda: [summary_of(value, self._ownership)], None)
             return []
         if _is_hash(kind):
@@ -202,6 +215,12 @@ class SuspectState:
         self._first = _Version(ownership)
         self._later: list[_Version] = []
         self._changed: set[Place] = set()
+        # The parts that are compared after each call, with their latest contents and total size.
+        self._followed: list[_Part] = []
+        self._followed_size = 0
+        self._changes_of = Counter[_Look]()
+        self._brief_versions = 0
+        self._work = _FIRST_WORK
 
     @classmethod
     def named_by(cls, roots: Sequence[object], ownership: Ownership) -> SuspectState:
@@ -218,16 +237,47 @@ class SuspectState:
         """Pickle as empty, because another process has its own variables."""
         return SuspectState, (self._ownership,)
 
-    def add(self, place: Place, look: _Look) -> None:
-        """Record the variable `place`, which `look` reads."""
+    def add(self, place: Place, look: _Look, *, is_of_library: bool = False) -> None:
+        """Record the variable `place`, which `look` reads.
+
+        If it `is_of_library`, `note_brief_change` compares it too.
+        """
         self._variables.append((place, look))
+        known = len(self._first.parts)
+        size = self._first.size
         for version in (self._first, *self._later):
             version.add(place, look)
+        if is_of_library and self._first.size - size <= _SMALL_ITEMS_MAX:
+            self._followed += self._first.parts[known:]
+            self._followed_size += self._first.size - size
+
+    def may_have_brief_change(self) -> bool:
+        """Count a call of a handler. Return whether `note_brief_change` is affordable after it."""
+        self._work += _WORK_PER_CALL
+        has_room = self._brief_versions < _BRIEF_VERSIONS_MAX
+        return has_room and 0 < self._followed_size <= self._work
+
+    def note_brief_change(self) -> None:
+        """Record the present version if a part of a library has changed, and seldom did before."""
+        self._work -= self._followed_size
+        changed = {part.read: part.place for part in self._followed if part.has_changed()}
+        if not changed:
+            return
+        self._changed.update(changed.values())
+        self._changes_of.update(changed.keys())
+        self._followed = [
+            part._replace(contents=part.read()) if part.read in changed else part
+            for part in self._followed
+            if self._changes_of[part.read] < _CHANGES_OF_PART_MAX
+        ]
+        self._brief_versions += 1
+        self._later.append(self._present())
 
     def note_version(self) -> None:
         """Record the present version, if it is new and that takes little time."""
         latest = self._later[-1] if self._later else self._first
-        if len(self._later) >= _VERSIONS_MAX or latest.size > _SMALL_ITEMS_MAX:
+        periodic = len(self._later) - self._brief_versions
+        if periodic >= _VERSIONS_MAX or latest.size > _SMALL_ITEMS_MAX:
             return
         if changed := latest.changed():
             self._changed.update(part.place for part in changed)

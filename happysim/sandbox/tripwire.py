@@ -9,13 +9,14 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from enum import Enum
 from functools import partial
-from operator import call
+from itertools import chain
+from operator import call, is_
 from typing import Any
 
 from happysim.sandbox.cpython import dict_of, slots_of
 from happysim.sandbox.ownership import Ownership
 from happysim.sandbox.saved_values import Attribute, Global
-from happysim.sandbox.value_summaries import is_iterator, objects_in, summary_of
+from happysim.sandbox.value_summaries import NUMBERS, is_iterator, objects_in, summary_of
 
 # Work is counted in compared items, which take about 20 ns each. A small check has enough to
 # compare a large table after each call.
@@ -81,6 +82,9 @@ class _Group:
         self._values: list[Any] = []
         self._containers: list[Any] = []
         self._copies: list[Any] = []
+        # The items of the containers that hold numbers, and their classes, because `1 == True`.
+        self._numeric: list[Iterable[Any]] = []
+        self._classes: list[type] = []
 
     def add(self, readers: list[_Reader], containers: Iterable[Any], size: int) -> None:
         self.size += size
@@ -89,6 +93,10 @@ class _Group:
         for container in containers:
             self._containers.append(container)
             self._copies.append(_copy_of(container))
+            items = dict.values(container) if isinstance(container, dict) else container
+            if not NUMBERS.isdisjoint(map(type, items)):
+                self._numeric.append(items)
+                self._classes += map(type, items)
 
     def differs(self, more_work: int) -> bool:
         """Compare all, if that is affordable with `more_work`. Return whether any differs."""
@@ -97,14 +105,19 @@ class _Group:
             return False
         self._work -= self.size
         values = list(map(call, self._readers))
+        classes = list(map(type, chain.from_iterable(self._numeric)))
+        has_same_classes = classes == self._classes and all(
+            map(is_, map(type, values), map(type, self._values))
+        )
         try:
             # Identical items are equal without a call of their `==`.
-            if values == self._values and self._containers == self._copies:
+            if has_same_classes and values == self._values and self._containers == self._copies:
                 return False
         except Exception:  # The `==` of a new item has failed, as that of an array does.
             pass
         self._work -= _COST_OF_ALARM * self.size
         self._values = values
+        self._classes = classes
         self._copies = list(map(_copy_of, self._containers))
         return True
 

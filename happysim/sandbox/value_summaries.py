@@ -41,6 +41,8 @@ _DEPTH_MAX = 6
 # A whole summary repeats a flat value of up to so many parts wherever it occurs.
 _SMALL_PARTS_MAX = 16
 CODE = frozenset({FunctionType, ModuleType, type, property, classmethod, staticmethod})
+# Equal values of these classes can give different results, as `1` and `True` do.
+NUMBERS = frozenset({bool, int, float, complex})
 _COLLECTIONS = (list, tuple, set, frozenset, deque)
 # Standard classes whose attributes are all of their state.
 _PLAIN_HOLDERS = (threading.local, SimpleNamespace, ChainMap, UserDict, UserList)
@@ -114,7 +116,7 @@ def whole_summary_of(value: Any, ownership: Ownership) -> list[Any]:
     seen: dict[int, tuple[int, Any]] = {}
     for part in pending:
         if type(part) in ATOMS:
-            marks.append(part)
+            marks += type(part), part
             continue
         if id(part) in seen:
             marks.append((type(part), seen[id(part)][0]))
@@ -125,7 +127,7 @@ def whole_summary_of(value: Any, ownership: Ownership) -> list[Any]:
             seen[id(part)] = len(marks), part
             pending += parts
             continue
-        marks.append(parts)
+        marks += list(map(type, parts)), parts
         # An equal copy may take the place of a small value that is shared, such as a constant.
         if len(parts) > _SMALL_PARTS_MAX:
             seen[id(part)] = len(marks), part
@@ -142,6 +144,8 @@ class _QuickSummary:
 
     def of(self, value: Any, depth: int = 0) -> Any:
         """Return the summary of `value`, which is at this `depth`."""
+        if type(value) in NUMBERS:
+            return type(value), value
         if type(value) in ATOMS:
             return value
         self._left -= 1

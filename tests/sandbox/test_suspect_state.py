@@ -23,15 +23,20 @@ import weakref
 from unittest.mock import Mock
 
 import pytest
+from rich.console import Console
 
 from happysim import Node, Script, World, action, always, call, check, explore, on, remote, simulate
 from happysim.errors import DeterminismError
+from happysim.protocols.raft import RaftNode
 from happysim.runner.samples import as_sample
+from happysim.sandbox import hidden_state
 from happysim.spec.budget import Budget, budget_sample_of
 from happysim.spec.property import PropertyError
 
 LIBRARY = """
+import contextvars
 import logging
+import threading
 from collections import OrderedDict
 
 
@@ -109,6 +114,66 @@ def set_up(is_strict):
             raise ValueError("it is set up twice")
         log.addHandler(logging.NullHandler())
         is_set_up = True
+
+
+def new_flag():
+    is_set = False
+
+    def flag(sets=False):
+        nonlocal is_set
+        is_set |= sets
+        return is_set
+
+    return flag
+
+
+in_closure = new_flag()
+
+
+def new_box():
+    content = None
+
+    def put(value):
+        nonlocal content
+        content = value
+
+    return put, lambda: content
+
+
+def in_default(sets=False, seen=set()):
+    seen.add(sets)
+    return True in seen
+
+
+def in_attribute(sets=False):
+    in_attribute.is_set |= sets
+    return in_attribute.is_set
+
+
+in_attribute.is_set = False
+local = threading.local()
+
+
+def in_thread(sets=False):
+    if sets:
+        local.is_set = True
+    return hasattr(local, "is_set")
+
+
+user = contextvars.ContextVar("user", default=None)
+
+
+def sum_of_two(numbers):
+    rest = iter(numbers)
+
+    def take():
+        return next(rest)
+
+    return take() + take()
+
+
+def log_in():
+    user.set("a")
 """
 
 
@@ -249,6 +314,71 @@ def test_so_is_a_class_attribute_of_a_library(library):
 def test_so_is_a_global_of_a_library_that_a_handler_changes_itself(library):
     with pytest.raises(DeterminismError, match="probably in the global `OWNERS` of breakers"):
         check_with(lambda step: library.OWNERS.update(a=True), lambda: library.OWNERS)
+
+
+@pytest.mark.parametrize("name", ["in_closure", "in_default", "in_attribute", "in_thread"])
+def test_so_is_state_that_a_function_of_a_library_keeps(library, name):
+    flag = getattr(library, name)
+    with pytest.raises(DeterminismError, match="probably in"):
+        check_with(lambda step: flag(True), flag)
+
+
+def test_so_is_the_second_closure_of_one_function(library):
+    first = library.new_flag()
+    second = library.new_flag()
+    with pytest.raises(DeterminismError, match="probably in `is_set`"):
+        check_with(lambda step: first() or second(True), second)
+
+
+def test_so_is_a_variable_that_two_closures_share(library):
+    put, get = library.new_box()
+    with pytest.raises(DeterminismError, match="probably in `content`"):
+        check_with(lambda step: put(True), get)
+
+
+def test_a_closure_that_ends_with_its_step_keeps_the_proof(library):
+    assert check_with(lambda step: library.sum_of_two([step, 1, 2]), lambda: True).holds
+
+
+def test_a_context_variable_that_a_library_sets_prevents_a_proof(library):
+    assert check_with(lambda step: library.log_in(), lambda: True).is_sampled
+
+
+def test_a_console_is_only_output():
+    console = Console(file=io.StringIO())
+    assert check_with(lambda step: console.print(step), lambda: True).holds  # noqa: PLW0108
+
+
+@pytest.mark.parametrize("earlier", [0, 2])
+def test_a_late_and_brief_change_of_an_object_of_a_library_is_an_error(library, earlier):
+    breaker = library.Breaker()
+    squares = library.Squares()
+
+    def write(step):
+        squares.of(step)
+        breaker.failures = {earlier: 1, 33: 2}.get(step, 0)
+
+    with pytest.raises(DeterminismError, match="probably in `breaker`"):
+        check_with(write, lambda: breaker.failures < 2, steps=40)
+
+
+@pytest.mark.parametrize("size", [0, 5000])
+@pytest.mark.parametrize("equal", [True, 1.0])
+def test_a_brief_change_to_an_equal_number_of_another_class_is_an_error(size, equal):
+    table = dict.fromkeys(range(size + 1), 1)
+    number = 1
+
+    def write_table(step):
+        table[size] = equal if step == 33 else 1
+
+    def write_number(step):
+        nonlocal number
+        number = equal if step == 33 else 1
+
+    with pytest.raises(DeterminismError, match="changes `table`"):
+        check_with(write_table, lambda: str(table[size]) == "1", steps=40)
+    with pytest.raises(DeterminismError, match="changes `number`"):
+        check_with(write_number, lambda: str(number) == "1", steps=40)
 
 
 def test_so_is_a_file_in_memory():
@@ -436,6 +566,13 @@ def test_a_short_simulation_does_not_read_all_of_a_large_table():
 
     simulate(World.of(Looker("a")), until=2)
     assert (4999,) not in [each.args for each in reads.call_args_list]
+
+
+def test_a_short_simulation_does_not_summarize_a_shipped_protocol(monkeypatch):
+    summarize = Mock(wraps=hidden_state.summary_of)
+    monkeypatch.setattr(hidden_state, "summary_of", summarize)
+    simulate(World.of(*map(RaftNode, "abc")), until=0.1)
+    assert not summarize.called
 
 
 class Store(Node):
