@@ -98,7 +98,8 @@ def is_empty(value: ast.expr | None) -> bool:
 def may_always_fail(block: Sequence[ast.stmt], is_check: Callable[[ast.expr], bool]) -> bool:
     """Return whether each way through `block` may end in a failure.
 
-    A last call may be one, as `pytest.fail()` is, unless it collects a value or `is_check`.
+    A last call may be one, as `pytest.fail()` is, unless it follows an assertion, collects a value
+    or `is_check`.
     """
     for node in nodes_in(block[:-1]):
         if isinstance(node, ast.Return | ast.Continue | ast.Break) and not _is_failure(node):
@@ -106,7 +107,9 @@ def may_always_fail(block: Sequence[ast.stmt], is_check: Callable[[ast.expr], bo
     match block:
         case [*_, ast.If(_, body, orelse)]:
             return may_always_fail(body, is_check) and may_always_fail(orelse, is_check)
-        case [*_, ast.Expr(ast.Call(function) as call)]:
+        case [*before, ast.Expr(ast.Call(function) as call)]:
+            if any(isinstance(statement, ast.Assert) for statement in before):
+                return False
             return getattr(function, "attr", "") not in COLLECTS and not is_check(call)
     return bool(block) and _is_failure(block[-1])
 

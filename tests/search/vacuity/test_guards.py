@@ -218,6 +218,12 @@ def with_walrus(world):
         assert found[0].log
 
 
+def prints_last(world):
+    for node in leaders(world):
+        assert node.log
+        sys.stdout.write(node.name)
+
+
 def excludes_the_other(world):
     if world["a"].role == "leader":
         assert world["b"].role != "leader"
@@ -247,6 +253,7 @@ LACKS = {
     if_else: "`node.leads()` was never true",
     else_if: "`not world['a'].leads()` was never false",
     with_walrus: ROLE,
+    prints_last: ROLE,
     excludes_the_other: "`world['a'].role == 'leader'` was never true",
     in_order: "`log` was always empty",
     above_zero: "`world['a'].log` was always empty",
