@@ -25,7 +25,7 @@ def is_field(value: ast.expr) -> bool:
 
 
 def is_simple(test: ast.expr) -> bool:
-    """Return whether `test` is a field, or compares one or its element with constants."""
+    """Return whether `test` is a field, or compares one or its elements with constants."""
     match test:
         case ast.UnaryOp(ast.Not(), operand):
             return is_simple(operand)
@@ -35,6 +35,8 @@ def is_simple(test: ast.expr) -> bool:
             left, [ast.In() | ast.NotIn()], [ast.Tuple(to) | ast.List(to) | ast.Set(to)]
         ):
             return _is_field_or_element(left) and all(map(_is_constant, to))
+        case ast.Compare(element, [ast.In() | ast.NotIn()], [items]):
+            return _is_constant(element) and is_field(items)
     return is_field(test)
 
 

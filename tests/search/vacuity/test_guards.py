@@ -229,6 +229,12 @@ def excludes_the_other(world):
         assert world["b"].role != "leader"
 
 
+def with_element(world):
+    for node in world.nodes(Server):
+        if 1 in node.log:
+            assert node.term == 2
+
+
 ROLE = "`node.role == 'leader'` was never true"
 LACKS = {
     with_function: "`is_leader(node)` was never true",
@@ -255,6 +261,7 @@ LACKS = {
     with_walrus: ROLE,
     prints_last: ROLE,
     excludes_the_other: "`world['a'].role == 'leader'` was never true",
+    with_element: "`1 in node.log` was never true",
     in_order: "`log` was always empty",
     above_zero: "`world['a'].log` was always empty",
 }
