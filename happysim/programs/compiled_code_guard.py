@@ -55,6 +55,10 @@ _DRIVERS = {
     for module, names in each.network_entry_points.items()
 }
 COMPILED_DRIVERS = frozenset(each.partition(".")[0] for each in _DRIVERS)
+# The audit event of a driver's call outside of checked code. Its argument names the call.
+DRIVER_EVENT = "happysim.driver"
+# These also send for Python's own sockets.
+_OF_TLS = ("libssl", "libcrypto")
 _THREADED = [each.threaded_binary for each in LIBRARIES.values() if each.threaded_binary]
 # Python's own sockets are rejected by `sandbox/intercept.py`.
 _OF_PYTHON = ("libpython", "_socket.", "libc.", "libc-", "ld-", "libresolv", "libnss_")
@@ -146,6 +150,9 @@ def _interceptor(name: str, library: str) -> Any:
         if name in _FUNCTIONS and not is_cut_off and _is_misplaced(name, library, args[0]):
             ctypes.set_errno(errno.EACCES)
             return failure
+        if name in _FUNCTIONS and not is_cut_off and _is_stopped(name, library, args[0]):
+            ctypes.set_errno(errno.EACCES)
+            return failure
         if name not in _FUNCTIONS or ((loop := _guarded_loop()) is None and not is_cut_off):
             return int(_in_libc(name, count)(*args))
         if name in _SENDS and not sandboxed(None, _cut_off, ctypes.c_int(args[0]).value):
@@ -189,7 +196,23 @@ def _is_misplaced(name: str, library: str, descriptor: int) -> bool:
     return True
 
 
-def _cut_off(descriptor: int) -> bool:
+def _is_stopped(name: str, library: str, argument: int) -> bool:
+    """Return whether an audit hook stops the C call `name` of `library` with a first `argument`."""
+    if not GUARD.is_auditing or here.sandbox or libpq.RELAYS or library.startswith(_OF_TLS):
+        return False
+    descriptor = ctypes.c_int(argument).value
+    if name in _SENDS and not _cut_off(descriptor, is_dry_run=True):
+        return False
+    try:
+        sys.audit(DRIVER_EVENT, f"{name}() in {library}")
+    except SystemExit:  # It cannot pass through C.
+        if name in _SENDS:
+            _cut_off(descriptor)
+        return True
+    return False
+
+
+def _cut_off(descriptor: int, is_dry_run: bool = False) -> bool:
     """Return whether `descriptor` is a socket to the outside world, and if so shut it down.
 
     Otherwise its driver would wait for the answer to a request that was never sent.
@@ -204,7 +227,8 @@ def _cut_off(descriptor: int) -> bool:
         with suppress(OSError):  # It is not connected.
             if not sock.getpeername() and not sock.getsockname():  # a socket pair
                 return False
-            sock.shutdown(socket.SHUT_RDWR)
+            if not is_dry_run:
+                sock.shutdown(socket.SHUT_RDWR)
         return True
     finally:
         sock.detach()
@@ -225,6 +249,8 @@ def _guarded(real: Any, title: str) -> Any:
         else:
             FINALIZERS.check()
             libpq.check_outside_program(package)
+            if not (libpq.RELAYS and has_tested_versions(package)):
+                sys.audit(DRIVER_EVENT, f"{title}()")
         return real(*args, **kwargs)
 
     return update_wrapper(call, real, updated=())
@@ -272,6 +298,7 @@ class CompiledDriverGuard:
         self._of_libpq: list[tuple[Any, int, int]] = []
         self._waiting = dict(_DRIVERS)
         self._modules = self._depth = self._holds = 0
+        self.is_auditing = False
         # The functions that `arm` has replaced.
         self._import: Any = None
         self._dlopen: Any = None
@@ -302,6 +329,16 @@ class CompiledDriverGuard:
             if self._dlopen is not None:
                 _CTYPES._dlopen = self._dlopen
             self._release()
+
+    @contextmanager
+    def auditing(self) -> Iterator[None]:
+        """Raise a `DRIVER_EVENT` for each network call of a C library in the block."""
+        self.arm()
+        try:
+            with overriding(self, "is_auditing", True):
+                yield
+        finally:
+            self.disarm()
 
     def intercept(self) -> Callable[[], None]:
         """Intercept the known C libraries outside a step. Return a function that undoes this."""
@@ -353,7 +390,7 @@ class CompiledDriverGuard:
         is_known, sandbox = name in sys.modules, here.sandbox or _importing.sandbox
         with overriding(_importing, "sandbox", sandbox):
             loaded = load(name, *args)
-        if not is_known and sandbox is not None:
+        if not is_known and (sandbox is not None or self.is_auditing):
             sandboxed(None, self._scan)
         return loaded
 

@@ -25,6 +25,7 @@ from happysim.sandbox.cpython import base_in_c, deallocator_of
 from happysim.sandbox.descriptors import (
     OUTPUT_PATHS,
     SHOW_ALL_FILES,
+    WRITE_EVENT,
     installed_libraries,
     is_only_a_lock,
     is_sqlite_database,
@@ -175,6 +176,8 @@ def _buffer_again(reference: Callable[[], Any]) -> None:
 def _change(layer: Any, name: str, *args: Any) -> Any:
     """Call the method `name` of the file object `layer`, if that is permitted."""
     permit_change(f"file.{name}")
+    if path := OPEN_FILES.descriptors.get(_descriptor_of(layer) or 0):
+        sys.audit(WRITE_EVENT, path)
     result = sandboxed(None, getattr(type(layer), name), layer, *args)
     # The cover keeps the object alive, so it may be closed late.
     sandboxed(None, layer.flush)

@@ -29,7 +29,7 @@ _T = TypeVar("_T")
 _GENERATORS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 _FINALIZE = weakref.finalize.__call__.__code__
 # Their files are meant to outlast a run.
-_LOGGERS = frozenset({"logging", "loguru", "structlog"})
+LOGGERS = frozenset({"logging", "loguru", "structlog"})
 
 
 class _CheckedCode:
@@ -97,7 +97,7 @@ def _check_finalizers() -> None:
         if not is_cut_off and frame.f_globals.get("__name__") == "_pytest.runner":
             return
         packages.add(package_of(frame))
-        if packages & _LOGGERS:
+        if packages & LOGGERS:
             return
         is_dropped = not is_in_step and _is_finalizer(frame) and CHECKED.has(frame, packages)
         if frame.f_code is without_real_files.__code__ or (is_dropped and not _is_own(frame)):

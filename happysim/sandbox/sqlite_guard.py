@@ -8,6 +8,7 @@ its cached statements again. A connection that checked code does not use is left
 from __future__ import annotations
 
 import gc
+import inspect
 import re
 import sys
 from collections.abc import Callable, Iterator
@@ -18,6 +19,7 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from happysim.sandbox.cpython import ClassPatches
+from happysim.sandbox.descriptors import WRITE_EVENT
 from happysim.sandbox.intercept import here, permit_change, sandboxed
 
 _STATEMENTS = ("execute", "executemany", "executescript")
@@ -49,6 +51,8 @@ _READING_PRAGMAS = frozenset(
 )
 # The connections that existed before a check and that its code can reach, by what found them.
 OLDER_CONNECTIONS: WeakKeyDictionary[Any, list[Any]] = WeakKeyDictionary()
+# Each says whether a connection's writes outside of checked code need a `WRITE_EVENT`.
+AUDITORS: list[Callable[[Any], bool]] = []
 # The ids of the connections whose transaction checked code has begun, and that have only read.
 _ONLY_READING: set[int] = set()
 
@@ -107,12 +111,13 @@ def _guarded(kind: type, name: str) -> Callable[..., Any]:
         if here.sandbox is None:
             if name != "close":
                 permit_change(title)  # It may be a run's finalizer.
-            return method(owner, *args, **kwargs)
+            if name == "close" or not any(audits(connection) for audits in AUDITORS):
+                return method(owner, *args, **kwargs)
         files = files_of(connection)
         if files is None:  # The method raises the usual error.
             return method(owner, *args, **kwargs)
         is_query = name == "execute" and bool(args and _QUERY.match(str(args[0])))
-        authorizer = _Authorizer(connection, title, _kind_of_data(connection, files), is_query)
+        authorizer = _Authorizer(connection, title, files, is_query)
         if name in ("backup", "blobopen", "deserialize", "close"):
             authorizer.permit_write()
             return method(owner, *args, **kwargs)
@@ -136,11 +141,14 @@ def _kind_of_data(connection: Any, files: list[str]) -> str | None:
 
 
 class _Authorizer:
-    """Asks before the call `title` on `connection` changes data of this `kind`, or any file."""
+    """Asks before the call `title` on `connection` changes older data, or any file."""
 
-    def __init__(self, connection: Any, title: str, kind: str | None, is_query: bool) -> None:
+    def __init__(self, connection: Any, title: str, files: list[str], is_query: bool) -> None:
         self._is_query = is_query
-        self._connection, self._title, self._kind = connection, title, kind
+        self._connection = connection
+        self._title = title
+        self._files = files
+        self._kind = _kind_of_data(connection, files)
         self._users_own: Any = None
         self._rejection: BaseException | None = None
 
@@ -148,6 +156,8 @@ class _Authorizer:
         """Raise unless the connection's data may change."""
         if self._kind is not None:
             permit_change(self._title, self._kind)
+        for path in self._files:
+            sys.audit(WRITE_EVENT, path)
         _ONLY_READING.discard(id(self._connection))
 
     @contextmanager
@@ -245,7 +255,8 @@ def _files_of(connection: Any) -> list[str] | None:
     with suppress(_sqlite().ProgrammingError), hooks_lifted(connection):
         text_factory, connection.text_factory = connection.text_factory, str
         try:
-            rows = _sqlite().Cursor(connection).execute("pragma database_list").fetchall()
+            execute = inspect.unwrap(_sqlite().Cursor.execute)  # Its guard asks for the files.
+            rows = execute(_sqlite().Cursor(connection), "pragma database_list").fetchall()
         except _sqlite().OperationalError:  # Its progress handler has interrupted that.
             return ["an unknown file"]
         finally:

@@ -52,7 +52,7 @@ def isolate_fixture(sandbox: ProgramSandbox, fixture: Any) -> None:
 
 
 def storing_handlers() -> list[logging.Handler]:
-    """Return the installed log handlers that have a list or a deque for their records."""
+    """Return the installed log handlers that keep records in a list, a deque or a `StringIO`."""
     loggers = [logging.root, *logging.root.manager.loggerDict.values()]
     handlers = (handler for logger in loggers for handler in getattr(logger, "handlers", ()))
     return list(dict.fromkeys(filter(_stores_records, handlers)))
@@ -60,15 +60,30 @@ def storing_handlers() -> list[logging.Handler]:
 
 def _stores_records(handler: logging.Handler) -> bool:
     kind = type(handler)
+    if type(stream := vars(handler).get("stream")) is io.StringIO:
+        is_standard = stream in (sys.stdout, sys.stderr) or "happysim_mutes" in vars(stream)
+        return not is_standard and kind.__module__ != "_pytest.logging"
     attributes = {**vars(kind), **vars(handler), "filters": None}
     has_list = any(type(value) in (list, deque) for value in attributes.values())
     return has_list and is_isolated(kind.__module__)
 
 
-def listen(handlers: list[logging.Handler]) -> None:
-    """Make the records that the older `handlers` store a part of the current run's state."""
+def text_streams(handlers: list[logging.Handler]) -> list[io.StringIO | None]:
+    """Return the `StringIO` of each of `handlers`, or None for one that has none."""
+    streams = (vars(handler).get("stream") for handler in handlers)
+    return [stream if type(stream) is io.StringIO else None for stream in streams]
+
+
+def listen(handlers: list[logging.Handler], streams: list[io.StringIO | None]) -> None:
+    """Make the records that the older `handlers` store a part of the current run's state.
+
+    `streams` are the run's copies of their `text_streams`.
+    """
     if isinstance(sandbox := here.sandbox, ProgramSandbox):
-        for handler in handlers:
+        for handler, stream in zip(handlers, streams, strict=True):
+            if stream is not vars(handler).get("stream") and stream is not None:
+                sandbox.patches.follow(handler, "stream")
+                vars(handler)["stream"] = stream
             _add_listener(sandbox, handler)
 
 

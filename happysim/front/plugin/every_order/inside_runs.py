@@ -13,6 +13,7 @@ import inspect
 import operator
 import socket
 import sys
+import threading
 import time
 import unittest
 import warnings
@@ -55,6 +56,8 @@ NOTES_OF_EXAMPLE: WeakKeyDictionary[Any, list[str]] = WeakKeyDictionary()
 # The `names` of the wider fixtures that `fixture_changes.py` compares: with `values` in the runs of
 # a search, and with `watch` in one more `run`.
 WATCHED = SimpleNamespace(names=(), values=None, watch=None, run=None)
+# The `run` that waits for `seconds` after its teardowns, so that its threads go on.
+LINGERS = SimpleNamespace(run=None, seconds=0)
 REJECTED = Note(NoteKind.PYTEST_OUTCOME, "a run has rejected its example", detail=("reject", ""))
 RETURNED = Note(NoteKind.PYTEST_OUTCOME, "a run has returned a value", detail=("return", ""))
 
@@ -189,6 +192,8 @@ def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, 
         yield from _teardown(ends)
         raise
     yield from _teardown(ends)
+    if LINGERS.run is not None and LINGERS.run.sandbox is here.sandbox:
+        threading.Event().wait(LINGERS.seconds)
     yield None
 
 

@@ -62,7 +62,13 @@ class Effects:
         self._start = instance.start
         self.elapsed_us = elapsed_us
         self._isolation = instance.isolation
-        self._patches = instance.sandbox.patches.left_behind()
+        copies = set(map(id, self._start.copies.values()))
+        # An older log handler has only written to the run's copy of its stream.
+        self._patches = {
+            place: held
+            for place, held in instance.sandbox.patches.left_behind().items()
+            if not (isinstance(place.owner, logging.Handler) and copies.intersection(map(id, held)))
+        }
         self._has_no_times = False
 
     @property
@@ -70,7 +76,7 @@ class Effects:
         """True if the run has left an event loop open that nothing can refer to any more."""
         loop = self._instance.loop
         is_left_open = bool(loop.open_loops - {loop.current_loop})
-        if not is_left_open or self._has_threads or self._isolation.thread_locals:
+        if not is_left_open or has_threads(self._instance) or self._isolation.thread_locals:
             return False
         return self._are_objects_portable
 
@@ -112,6 +118,8 @@ class Effects:
             _keep_patch(place, held)
         for cached in filter(can_refill, self._copied):
             refill(cached, self._start.copies[id(cached)])
+        for stream, copy in self._streams:
+            stream.__setstate__(copy.__getstate__())
         self._isolation.advance_counters(self._start)
         return True
 
@@ -119,6 +127,13 @@ class Effects:
     def _copied(self) -> list[Any]:
         """The objects of which the run has changed its own copy."""
         return list(self._isolation.changed_copies(self._start))
+
+    @property
+    def _streams(self) -> list[tuple[Any, Any]]:
+        """Each older `StringIO` that the run has changed, with the run's copy."""
+        streams = (each for each in self._copied if type(each) is io.StringIO and not each.closed)
+        pairs = ((stream, self._start.copies[id(stream)]) for stream in streams)
+        return [(stream, copy) for stream, copy in pairs if not (copy.closed or vars(copy))]
 
     def _cache_entries(self) -> list[Any]:
         """Return the keys and results that the run has added to caches."""
@@ -135,16 +150,11 @@ class Effects:
         return [] if disk is None else changed_paths(disk.overlay)
 
     @property
-    def _has_threads(self) -> bool:
-        threads = self._instance.loop.threads.all
-        return any(thread.number and not thread.is_idle for thread in threads)
-
-    @property
     def _depends_on_run(self) -> bool:
         """Whether the effects may rely on something that ends with the run, or is virtual."""
         loop = self._instance.loop
         sandbox = self._instance.sandbox
-        if self._has_threads or not all(task.done() for task in loop.tasks):
+        if has_threads(self._instance) or not all(task.done() for task in loop.tasks):
             return True
         if sandbox.locks.held or any(items for items, _ in sandbox.locks.queues.values()):
             return True
@@ -179,6 +189,7 @@ class Effects:
     def _numbers(self) -> list[Any]:
         """The values that the run has stored in older objects, and that may hold a number."""
         added = self._cache_entries()
+        added += (copy.getvalue().removeprefix(old.getvalue()) for old, copy in self._streams)
         for place, held in self._changes.items():
             old = Counter(map(id, place.read()))
             for value in held:
@@ -210,7 +221,8 @@ class Effects:
     def _are_objects_portable(self) -> bool:
         """Whether all that the run has stored in older objects works outside the run."""
         # `advance_counters` repeats the changes to counters.
-        if not all(type(each) is count or can_refill(each) for each in self._copied):
+        kept = [each for each in self._copied if type(each) is count or can_refill(each)]
+        if len(kept) + len(self._streams) < len(self._copied):
             return False
         new = self._cache_entries()
         for place, held in (*self._changes.items(), *self._patches.items()):
@@ -219,6 +231,11 @@ class Effects:
         copies = set(map(id, self._start.copies.values()))
         found = _reachable(new, self._isolation.reachable.names)
         return all(id(each) not in copies and _is_portable(each) for each in found)
+
+
+def has_threads(run: Instance) -> bool:
+    """Return whether a thread that `run` has started is still at work, or waits."""
+    return any(thread.number and not thread.is_idle for thread in run.loop.threads.all)
 
 
 def with_changes(place: Place, before: Held, after: Held) -> Held:

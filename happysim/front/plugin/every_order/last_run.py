@@ -19,7 +19,7 @@ import pytest
 from happysim.content.overriding import overriding
 from happysim.front.plugin.every_order.fixture_changes import FixtureWatch, SearchedValues
 from happysim.front.plugin.every_order.ignored_errors import warn_of_unclosed_loop
-from happysim.front.plugin.every_order.inside_runs import WATCHED
+from happysim.front.plugin.every_order.inside_runs import LINGERS, WATCHED
 from happysim.front.plugin.every_order.kept_effects import Effects
 from happysim.front.plugin.every_order.lost_effects import LeftBehind
 from happysim.programs.config import RealClocks
@@ -115,6 +115,26 @@ class LastRun:
         with suppress(Exception), self._ended(self._observe, 1e6 * _REAL_SECONDS_MAX):
             pass
 
+    def linger(self) -> None:
+        """Find the changes that the test's threads make soon after its end."""
+
+        def prolong(instance: Instance) -> None:
+            self._observe(instance)
+            LINGERS.run = instance
+            LINGERS.seconds = _REAL_SECONDS_MAX
+
+        left = self._left
+        try:
+            # Its own wait is not a timer of the test.
+            with (
+                suppress(Exception, pytest.fail.Exception),
+                overriding(left, "uses_time", left.uses_time),
+                self._ended(prolong, 2e6 * _REAL_SECONDS_MAX),
+            ):
+                pass
+        finally:
+            LINGERS.run = None
+
     def compare_fixtures(self) -> None:
         """Find the wider fixtures that the test leaves as they were. Call it inside `watching`."""
         folder: Any = self._item.funcargs.get("tmp_path")
@@ -165,7 +185,7 @@ class LastRun:
                 run.close()
 
     def _add_time(self, instance: Instance, elapsed_us: int) -> None:
-        if instance is WATCHED.run:
+        if instance is WATCHED.run or instance is LINGERS.run:
             return
         self._left.has_last_run = True
         has_ended = instance.main is not None and instance.is_done

@@ -22,13 +22,14 @@ import pytest
 
 from happysim.front.plugin.every_order.async_fixtures import SetUpInEachRun, declared_function
 from happysim.front.plugin.every_order.inside_runs import mentions
-from happysim.front.plugin.every_order.kept_effects import STARTED_MOCKS
+from happysim.front.plugin.every_order.kept_effects import STARTED_MOCKS, has_threads
 from happysim.front.plugin.every_order.kept_files import changed_paths
 from happysim.programs.heap.changes import differ
 from happysim.programs.heap.copies import CACHED
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.patches import Environment
 from happysim.programs.heap.places import Attributes, Entries, Held, Items, OfThread, Place, Slots
+from happysim.programs.shims.captures import text_streams
 from happysim.programs.shims.files.overlay import is_below, parent_of, status_of, system
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Isolation
@@ -69,6 +70,9 @@ class LeftBehind:
         obstacle: Why the test must not have a real run, or "".
         elapsed_us: The virtual time of its last run, or of those of all its examples.
         uses_time: Whether a run has read a clock or set a timer, so that real time may fail it.
+        reads_clock: Whether a run has read a clock.
+        timing_place: Where real time alone is known to fail the test, or "".
+        leaves_threads: Whether a run has ended before one of its threads.
         unchanged: The wider fixtures of each run that the test is known to leave as they were.
     """
 
@@ -88,12 +92,17 @@ class LeftBehind:
         self.obstacle = ""
         self.elapsed_us = 0.0
         self.uses_time = False
+        self.reads_clock = False
+        self.timing_place = ""
+        self.leaves_threads = False
         self.unchanged: list[str] = []
 
     def add(self, run: Instance) -> None:
         """Add the changes of `run`, which has just ended and is swapped in."""
         isolation = self._isolation = run.isolation
         self.uses_time |= run.loop.has_set_timer or run.loop.clock.is_read
+        self.reads_clock |= run.loop.clock.is_read
+        self.leaves_threads |= has_threads(run)
         patches = run.sandbox.patches.in_effect()
         undone = [*self._undone_by_teardown(patches), *_idle_workers(run)]
         if run.sandbox.seeded and run.sandbox.is_seeded:
@@ -102,9 +111,11 @@ class LeftBehind:
             before = run.start.get(place, place.first)
             if differ(before, held):
                 self._add_place(place, before, held, undone)
+        log_streams = set(map(id, filter(None, text_streams(run.sandbox.listeners))))
         for original in isolation.changed_copies(run.start):
             self._objects[id(original)] = original
-            if type(original) not in (count, CACHED):
+            is_log = id(run.start.copies.get(id(original))) in log_streams
+            if type(original) not in (count, CACHED) and not is_log:
                 self._forbid_lasting_setup("an older database, file or iterator")
         self._locals.update((id(each), each) for each in run.changed_locals)
         self._names.update(self._lasting_patches(patches, undone, isolation))

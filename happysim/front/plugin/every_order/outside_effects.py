@@ -18,9 +18,13 @@ from weakref import WeakSet
 
 import pytest
 
+from happysim.programs.compiled_code_guard import DRIVER_EVENT
+from happysim.programs.frames import callers, package_of
 from happysim.programs.net.addresses import HERE, error_of, parts_of
 from happysim.programs.net.inherited_sockets import listening_address
+from happysim.sandbox.descriptors import WRITE_EVENT
 from happysim.sandbox.intercept import EVENTS, WRITE_FLAGS
+from happysim.sandbox.real_files import LOGGERS
 
 _LOOPBACK = ("localhost", HERE, "::1")
 # By each host that stands for all interfaces: the loopback address of its family.
@@ -83,10 +87,12 @@ class OwnResources:
         Raises `ConnectionRefusedError` for an own port at which another server might answer.
         """
         for path in self._paths_of(event, args):
-            if not self._is_own_file(path):
+            if not self.is_own_file(path):
                 return Effect("files", f"changes {os.fsdecode(path)}")
         if event.startswith("socket.") and (text := self._network_effect(event, args)):
             return Effect("network", text)
+        if event == DRIVER_EVENT:
+            return Effect("network", f"calls {args[0]}")
         is_harmless = event == "os.kill" and (args[0] == os.getpid() or not args[1])
         if EVENTS.get(event) == "processes" and not is_harmless:
             return Effect("processes", f"calls {event}")
@@ -98,6 +104,8 @@ class OwnResources:
             path = Path(os.fsdecode(args[0])).resolve()
             if path.parent == self._temporary:
                 self.folders.add(path)
+        if event == WRITE_EVENT:
+            return [args[0]] if LOGGERS.isdisjoint(map(package_of, callers())) else []
         if event == "open":  # `tempfile` opens a folder.
             return [args[0]] if args[2] & WRITE_FLAGS and not os.path.isdir(args[0]) else []  # noqa: PTH112
         if event == "sqlite3.connect":
@@ -116,7 +124,8 @@ class OwnResources:
             return []
         return [args[position] for position in _CHANGES.get(event, ())]
 
-    def _is_own_file(self, path: Any) -> bool:
+    def is_own_file(self, path: Any) -> bool:
+        """Return whether a test may change the file with this `path` or descriptor."""
         if isinstance(path, int) or path == os.devnull:
             return True
         found = Path(os.fsdecode(path)).resolve()

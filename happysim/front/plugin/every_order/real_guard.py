@@ -14,20 +14,23 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 import pytest
 
 from happysim.content.overriding import overriding
 from happysim.front.plugin.every_order.outside_effects import OwnResources
+from happysim.programs.compiled_code_guard import DRIVER_EVENT, GUARD
 from happysim.programs.frames import callers, package_of
 from happysim.programs.threads.thread import is_pooled
+from happysim.sandbox.descriptors import WRITE_EVENT
 from happysim.sandbox.intercept import EVENTS, here
+from happysim.sandbox.sqlite_guard import AUDITORS, SQLITE_GUARD, files_of
 
 _STARTS = ("_thread.start_new_thread", "_thread.start_joinable_thread")
 _EVENTS = frozenset(
     {*EVENTS, *_STARTS, "shutil.rmtree", "socket.getnameinfo"}
-    | {"tempfile.mkstemp", "tempfile.mkdtemp"}
+    | {"tempfile.mkstemp", "tempfile.mkdtemp", WRITE_EVENT, DRIVER_EVENT}
 )
 _RESOURCES = pytest.StashKey[OwnResources]()
 # By the name of a wider fixture: the guard of the real run that has set it up.
@@ -46,7 +49,7 @@ class Guard:
     """Guards the real run of `item`, its teardowns and its threads. It permits what `allows` does.
 
     Attributes:
-        stopped: The first effect that it has prevented, or "".
+        stopped: Why it has first stopped the run, or "".
         is_lifted: Whether an ordinary test has taken over a fixture of that run.
     """
 
@@ -57,6 +60,8 @@ class Guard:
         self.stopped = ""
         self.is_lifted = False
         self._older_threads: set[threading.Thread] = set()
+        # By the `id` of a SQLite connection: whether it has a file that must not change.
+        self._databases: dict[int, bool] = {}
         if factory := getattr(item.config, "_tmp_path_factory", None):
             self._own.folders.add(factory.getbasetemp())
         if cache_of_pytest := getattr(item.config, "cache", None):
@@ -78,9 +83,14 @@ class Guard:
         outer = _OF_THREADS.get(thread)
         _OF_THREADS[thread] = self
         self._older_threads = set(threading.enumerate())
+        SQLITE_GUARD.apply()
         _ACTIVE.append(self)
         try:
-            with self._own.on_loopback(), overriding(atexit, "register", _register_at_exit):
+            with (
+                self._own.on_loopback(),
+                overriding(atexit, "register", _register_at_exit),
+                GUARD.auditing(),
+            ):
                 yield
         finally:
             self.adopt_threads()
@@ -99,13 +109,26 @@ class Guard:
         """Record that the real run has set up the wider fixture `name`."""
         self._config.stash.setdefault(_OF_FIXTURES, {})[name] = self
 
+    def protects(self, connection: Any) -> bool:
+        """Return whether the SQLite `connection` has a file outside the test."""
+        if id(connection) not in self._databases:
+            files = files_of(connection)
+            if files is None:
+                return False
+            self._databases[id(connection)] = not all(map(self._own.is_own_file, files))
+        return self._databases[id(connection)]
+
+    def stop(self, reason: str) -> NoReturn:
+        """Raise `Stopped`, and record the `reason` in case the test catches that."""
+        for guard in (self, *_ACTIVE):
+            guard.stopped = guard.stopped or reason
+        raise Stopped(f"the real run of a marked test was stopped, because {reason}")
+
     def check(self, event: str, args: tuple[Any, ...]) -> None:
         """Raise `Stopped` if the call behind the audit `event` has an outside effect."""
         effect = self._own.effect_of(event, args)
         if effect is not None and effect.kind not in self._allows and not _is_by_hypothesis():
-            for guard in (self, *_ACTIVE):
-                guard.stopped = guard.stopped or f"it {effect.text}"
-            raise Stopped(f"the real run of a marked test was stopped, because it {effect.text}")
+            self.stop(f"it {effect.text}")
 
 
 def lift_for(item: pytest.Item) -> None:
@@ -150,6 +173,12 @@ def _install() -> None:
             guarded[thread] = guard
 
     sys.addaudithook(hook)
+    AUDITORS.append(_is_protected)
+
+
+def _is_protected(connection: Any) -> bool:
+    guard = _guard_here()
+    return guard is not None and guard.protects(connection)
 
 
 class _AtExit:

@@ -6,8 +6,9 @@ which of them would miss a change.
 
 from __future__ import annotations
 
+import math
 from asyncio import CancelledError
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import copy_context
 from dataclasses import replace
@@ -22,7 +23,9 @@ from _pytest.skipping import xfailed_key
 from happysim.front.plugin.checked_tests import is_async_test, unchecked
 from happysim.front.plugin.every_order.async_fixtures import evict_placeholders
 from happysim.front.plugin.every_order.lost_effects import Loss
+from happysim.front.plugin.every_order.real_deadline import interrupted_after
 from happysim.front.plugin.every_order.real_guard import Guard, Stopped
+from happysim.front.plugin.every_order.stock_asyncio import place_of
 from happysim.front.plugin.keys import MARK
 
 # The packages whose hooks run no async test that has not asked for that.
@@ -31,6 +34,8 @@ _KNOWN_RUNNERS = ("_pytest", "anyio", "happysim")
 _REAL_RUNS = pytest.StashKey[dict[str, str]]()
 # A message names at most this many of them.
 _NAMED_MAX = 3
+# The limit of a real run, and of each of its teardowns, if the mark has no `seconds`.
+_SECONDS = 60
 _FAILURES = (Exception, BaseExceptionGroup, CancelledError, Stopped, pytest.fail.Exception)
 
 
@@ -46,22 +51,30 @@ def has_plain_run(item: pytest.Function) -> bool:
 
 
 class RealRun:
-    """The real run of `item`, which its `losses` make necessary. `allows` is that of its mark.
+    """The real run of `item`, which its `losses` make necessary. `options` are those of its mark.
 
-    `is_judged` says whether a failure of that run fails the test.
+    `is_judged` says whether a failure of that run fails the test. One at the `timing_place`
+    never does.
 
     Attributes:
         has_failed: Whether it has failed, if it is not judged.
     """
 
     def __init__(
-        self, item: pytest.Function, losses: list[Loss], allows: Collection[str], is_judged: bool
+        self,
+        item: pytest.Function,
+        losses: list[Loss],
+        options: dict[str, Any],
+        is_judged: bool,
+        timing_place: str,
     ) -> None:
         words = ", ".join(f'"{loss.word}"' for loss in losses)
         self._item = item
         self._option = f"allows=[{words}]"
         self._advice = f"pass {self._option} to {MARK} to skip that run, and lose those changes"
-        self._guard = Guard(item, allows)
+        self._guard = Guard(item, options.get("allows") or ())
+        self._seconds = options.get("seconds") or _SECONDS
+        self._timing_place = timing_place
         self._is_judged = is_judged
         self.has_failed = False
 
@@ -88,14 +101,17 @@ class RealRun:
     @contextmanager
     def _outcome(self, is_judged: bool) -> Iterator[None]:
         """Guard the block. Raise its exception only if it `is_judged`, and was not stopped."""
+        seconds = math.inf if self._guard.is_lifted else self._seconds
+        stop = partial(self._guard.stop, f"it takes over {seconds:g} s of real time")
         try:
-            with self._guard.active():
+            with interrupted_after(seconds, stop), self._guard.active():
                 yield
         except BaseException as error:
             is_failure = isinstance(error, _FAILURES) and not isinstance(
                 error, pytest.exit.Exception
             )
-            if not (is_failure and self._hides(is_judged)):
+            is_of_timing = place_of(error, self._item.path) == self._timing_place
+            if not (is_failure and (is_of_timing or self._hides(is_judged))):
                 error.add_note(
                     f"in the test's real run, which is like plain pytest; {self._advice}"
                 )

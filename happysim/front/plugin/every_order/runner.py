@@ -55,7 +55,7 @@ from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.rows import doubt_lines
 from happysim.model.note import Note, answered, assumption, doubt, unexplored
 from happysim.programs.errors import ProgramError
-from happysim.programs.shims.captures import listen, storing_handlers
+from happysim.programs.shims.captures import listen, storing_handlers, text_streams
 from happysim.search.stages.option_notes import ignored
 
 _SKIPS = (pytest.skip.Exception, pytest.xfail.Exception)
@@ -173,7 +173,7 @@ def _leave_effects(test: CheckedTest, hidden: list[str]) -> list[Note]:
     if any(note.waiver for note in notes) and not left.obstacle:
         # The search has not seen the state of those fixtures, or what other examples leave.
         is_judged = bool(hidden) or _has_examples(test.item) or not left.uses_time
-        real = RealRun(test.item, losses, allows, is_judged)
+        real = RealRun(test.item, losses, test.options, is_judged, left.timing_place)
         with _without_deadline(test.item):
             reason = real.run()
         if reason:
@@ -339,7 +339,8 @@ def _call(
     if own_loop := event_loops.of_plugins(item):
         asked.append(SetUpInEachRun("event loop", own_loop, {}, number=-1))
     if test.is_marked and (handlers := storing_handlers()):
-        asked.append(SetUpInEachRun("log handlers", listen, {"handlers": handlers}, number=-1))
+        stores = {"handlers": handlers, "streams": text_streams(handlers)}
+        asked.append(SetUpInEachRun("log handlers", listen, stores, number=-1))
     factory: Any = item.funcargs.get("tmp_path_factory")
     if factory:
         factory.getbasetemp()  # It is created on first use, which must not be in a run.

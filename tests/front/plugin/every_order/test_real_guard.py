@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import socket
+import sqlite3
+from contextlib import closing
 
 import pytest
 
@@ -95,6 +97,65 @@ def test_a_lookup_is_stopped(pytester):
     # The audit event alone, so that no resolver is asked even without the guard.
     effect = 'sys.audit("socket.getaddrinfo", "db.invalid", 5432, 0, 0, 0)'
     assert "looks up db.invalid" in failure_of(pytester, effect, PLACES["test"])
+
+
+OLDER = """
+@pytest.fixture(scope="module", autouse=True)
+def closed():
+    yield
+    older.close()
+"""
+
+
+def test_a_file_that_is_open_already_is_not_changed(pytester, data):
+    place = f"older = open(DATA / 'kept', 'a')\n{OLDER}\n{PLACES['test']}"
+    assert "because it changes" in failure_of(pytester, "older.write('new')", place)
+
+
+def test_a_database_that_is_open_already_is_only_read(pytester):
+    with closing(sqlite3.connect(pytester.path / "app.db")) as database:
+        database.executescript("create table users (name); insert into users values ('ann')")
+    place = f"""older = sqlite3.connect("app.db")\n{OLDER}\n{PLACES["test"]}
+@marked
+def test_reads():
+    need_a_real_run()
+    assert not is_real() or older.execute("select * from users").fetchall() == [("ann",)]
+"""
+    act = "def act():\n if is_real(): older.execute('delete from users'); older.commit()"
+    outcomes, texts = run(pytester, f"{START}\n{act}\n{place}", "")
+    assert outcomes == {"test_it": "failed", "test_reads": "passed"}
+    assert "app.db" in texts["test_it"]
+
+
+# It stands for a driver without a known entry point.
+IN_LIBPQ = "psycopg.pq.PGconn.connect(URL.encode()).finish()"
+
+
+@pytest.mark.parametrize("call", ["psycopg.connect(URL)", "psycopg2.connect(URL)", IN_LIBPQ])
+def test_a_compiled_driver_does_not_connect(pytester, call):
+    driver = call.partition(".")[0]
+    pytest.importorskip(driver)
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        url = f"host=127.0.0.1 port={server.getsockname()[1]} connect_timeout=2"
+        place = f"import {driver}\nURL = {url!r}\n{PLACES['test']}"
+        text = failure_of(pytester, call, place)
+        server.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            server.accept()
+    assert "because it calls" in text
+
+
+ENDLESS = {
+    "wait": "def test_it():\n need_a_real_run(); threading.Event().wait(20 * is_real())",
+    "await": "async def test_it():\n need_a_real_run(); await asyncio.sleep(20 * is_real())",
+}
+
+
+@pytest.mark.parametrize("test", ENDLESS.values(), ids=ENDLESS)
+def test_a_real_run_that_is_out_of_time_is_a_doubt(pytester, test):
+    text = failure_of(pytester, "pass", f"@pytest.mark.every_order(seconds=3)\n{test}")
+    assert "because it takes over 3 s" in text
+    assert 'allows=["state:USERS"]' in text
 
 
 LEFT_BEHIND = """
@@ -233,7 +294,68 @@ def test_runs_for_real():
 def test_has_each_record_once():
     assert Handler.messages == ["kept", "real"]
 """
-CORRECT = {"harmless": HARMLESS, "virtual time": VIRTUAL_TIME, "log handler": LOG_HANDLER}
+
+LOG_STREAMS = """
+import io
+
+OUT = io.StringIO()
+log = logging.getLogger("audit")
+
+@pytest.fixture(scope="module", autouse=True)
+def handled():
+    handlers = logging.StreamHandler(OUT), logging.FileHandler("audit.log")
+    log.handlers += handlers
+    yield
+    log.handlers.clear()
+    handlers[1].close()
+
+@marked
+def test_is_kept():
+    time.sleep(3600)
+    log.error("kept")
+
+@marked
+def test_runs_for_real():
+    need_a_real_run()
+    log.error("real")
+
+@marked
+async def test_reads():
+    await asyncio.gather(asyncio.to_thread(log.error, "read"), asyncio.to_thread(int))
+    assert OUT.getvalue().count("read") == 1
+
+@pytest.fixture(scope="module")
+async def rows():
+    return []
+
+@marked
+async def test_has_a_wider_fixture(rows):
+    log.error("wider")
+
+def test_has_each_line_once():
+    assert OUT.getvalue().split() == ["kept", "real", "read", "wider"]
+"""
+
+BESIDE_A_REAL_FIXTURE = """
+@pytest.fixture(scope="module")
+async def rows():
+    return []
+
+@marked
+@pytest.mark.parametrize("number", [1, 2])
+async def test_is_exact(rows, number):
+    rows.append(number)
+    began = time.monotonic()
+    await asyncio.sleep(0.01)
+    assert time.monotonic() - began < 1 and not is_real()
+"""
+CORRECT = {
+    "harmless": HARMLESS,
+    "virtual time": VIRTUAL_TIME,
+    "log handler": LOG_HANDLER,
+    "log streams": LOG_STREAMS,
+    "beside a real fixture": BESIDE_A_REAL_FIXTURE,
+}
 
 
 @pytest.mark.parametrize("table", CORRECT.values(), ids=CORRECT)
@@ -250,12 +372,31 @@ async def rows():
 @marked
 @pytest.mark.parametrize("number", [1, 2])
 async def test_stale(rows, number):
+    began = time.monotonic()
     await asyncio.sleep(0.01)
     rows.append(number)
-    assert rows == [number]
+    assert rows == [number] and time.monotonic() > began
 """
 
 
 def test_a_failure_counts_in_spite_of_a_timer_if_the_search_has_missed_state(pytester):
     outcomes, _ = run(pytester, START + ACCUMULATES, "")
     assert outcomes == {"test_stale[1]": "passed", "test_stale[2]": "failed"}
+
+
+LATE_THREAD = """
+@marked
+KIND test_starts():
+    add = lambda: time.sleep(0.05) or USERS.append(1)
+    threading.Thread(target=add, name="late", daemon=True).start()
+
+def test_sees_its_change():
+    [thread.join() for thread in threading.enumerate() if thread.name == "late"]
+    assert USERS == [1]
+"""
+
+
+@pytest.mark.parametrize("kind", ["def", "async def"])
+def test_a_thread_may_make_its_first_change_after_the_test(pytester, kind):
+    _, texts = run(pytester, START + LATE_THREAD.replace("KIND", kind), "")
+    assert not texts
