@@ -7,8 +7,8 @@ Two kinds of action must not be blamed. One only finishes work that another has 
 does for an order, so it stays fair. The other is needed only to get started, as by the goal "a
 write has arrived". So users stop only after as many actions as a fault-free run needs for the goal.
 
-The calls of an endless script count as one action. A script cannot say which of them only finish
-its work, so it is blamed only if it may stop anywhere in a run without faults.
+The calls of an endless script or `async` client count as one action. It cannot say which of them
+only finish its work, so it is blamed only if it may stop anywhere in a run without faults.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from dataclasses import replace
 from functools import partial, reduce
 from operator import and_
 
-from happysim.model.actions import action_name
 from happysim.model.choice import Choice, Kind
+from happysim.model.timer import BEGIN
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.engines import Subject, subject_of
 from happysim.search.liveness.prefix import Prefix
@@ -37,7 +37,7 @@ from happysim.search.timing.plans import Manner
 from happysim.search.timing.stuck_runs import Stuck
 from happysim.spec.liveness.continuation import Continuation, Demand, Ending, Start, Steps
 from happysim.spec.liveness.dead_states import DeadStates, Trial
-from happysim.spec.liveness.fairness import Duty, unfair
+from happysim.spec.liveness.fairness import Duty, unfair, user_step_name
 from happysim.spec.property import Property
 from happysim.spec.run_rules import TIMED
 from happysim.spec.scenario import Bounds, Scenario
@@ -100,11 +100,11 @@ class EndlessActions:
                 self._before_goal = reduce(and_, map(self._actions_before_goal, starts))
         self._keep_those_of_fault_free_runs(work // _FAULT_FREE_PARTS)
         self._find_needed(work)
-        if any(map(_is_of_script, self.needed)):
+        if any(map(_is_of_client, self.needed)):
             self._stopped = []
             with self._scenario.tables.using_up(True):
                 late = self._late_actions(starts[0], _SCRIPT_FACTOR)
-            self.needed = [name for name in self.needed if name in late or not _is_of_script(name)]
+            self.needed = [name for name in self.needed if name in late or not _is_of_client(name)]
 
     def _find_needed(self, work: int) -> None:
         while self._stopped:
@@ -136,7 +136,7 @@ class EndlessActions:
         self._stopped = [name for name in endless if name not in kept]
 
     def _is_blamed_only_by_faults(self, name: str) -> bool:
-        return self._needs_fault or _is_of_script(name)
+        return self._needs_fault or _is_of_client(name)
 
     def _start_at(self, world: World) -> Start:
         if not self._is_timed:
@@ -165,7 +165,7 @@ class EndlessActions:
     def _may_stop(self, node: str, action: str) -> bool:
         """Return whether `action` is that of a node or script, and is fair only by default."""
         tables = self._scenario.tables
-        kind = ScriptProcess if _is_of_script(action) else NodeProcess
+        kind = ScriptProcess if action == f"{node} {Kind.INVOKE}" else NodeProcess
         if action in self._stopped or not isinstance(tables.processes[tables.slot_of[node]], kind):
             return False
         word = action.removeprefix(f"{node} ")
@@ -287,14 +287,13 @@ def _is_among(step: Choice, actions: Collection[str]) -> bool:
 
 
 def _name_of(step: Choice) -> str:
-    """Return how a fairness rule names `step` if it is an action or a script's call, or else ""."""
-    if step.kind is Kind.INVOKE:
-        return f"{step.node} {Kind.INVOKE}"
-    return action_name(step.what) if step.kind is Kind.ACT else ""
+    """Return how a fairness rule names `step` if it is an action or a client's call, or else ""."""
+    word = user_step_name(step)
+    return f"{step.node} {word}" if word and step.kind is not Kind.ACT else word
 
 
-def _is_of_script(name: str) -> bool:
-    return name.endswith(f" {Kind.INVOKE}")
+def _is_of_client(name: str) -> bool:
+    return name.endswith((f" {Kind.INVOKE}", f" {BEGIN}"))
 
 
 def _actions_in(schedule: Iterable[Choice]) -> Counter[tuple[str, str]]:

@@ -1,4 +1,4 @@
-"""After a pass of liveness, names the actions and scripts that it needs to keep coming.
+"""After a pass of liveness, names the actions and clients that it needs to keep coming.
 
 That is a doubt, because such an action may be a user, who can stop, or a daemon. It is sought under
 `eventual_synchrony()`, for `recovers` and after a simulation. The search of
@@ -12,6 +12,7 @@ from dataclasses import replace
 from functools import partial
 
 from happysim.errors import HandlerDiffers, HappysimError
+from happysim.model.client_role import is_waiting_client
 from happysim.model.note import Note, doubt, unexplored
 from happysim.search.stages.follow_up_limits import LimitReached, limited, unfinished
 from happysim.spec.liveness.fairness import eventual_synchrony, unfair, weakly_fair
@@ -77,7 +78,7 @@ def _applies(report: Report, bounds: Bounds) -> bool:
 
 def _has_users(process: object) -> bool:
     if isinstance(process, NodeProcess):
-        return bool(process.kind.happysim_handlers.actions)
+        return bool(process.kind.happysim_handlers.actions) or is_waiting_client(process.kind)
     return isinstance(process, ScriptProcess)
 
 

@@ -19,7 +19,8 @@ from happysim.model.choice import REPAIRS, Choice, Kind
 from happysim.model.clock import Clock
 from happysim.model.faults import unlimited
 from happysim.model.latency import NS_PER_S
-from happysim.model.timer import name_of
+from happysim.model.timer import BEGIN, is_named, name_of
+from happysim.model.timing import Timing
 from happysim.search.liveness.lassos import in_space, lasso_run
 from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
@@ -110,10 +111,8 @@ class TimedStalls(Stalls):
         # Timed steps know which messages are still to arrive, and which timers wait for them.
         space.tracks_fresh = space.holds_timers = False
         super().__init__(space)
-        owed = self.dead.steps.duty
-        # A timer fires even if it is `unfair`.
-        self.dead.steps.duty = lambda e: Duty(owed(e)[0] or e.kind is Kind.FIRE, *owed(e)[1:])
         timing = self.follower.steps.timing
+        self.dead.steps.duty = partial(_timed_duty, self.dead.steps.duty, timing)
         is_bounded = any(high is not None for _, high in (timing.latency, *timing.links.values()))
         is_quick = space.is_synchronous or space.prop.liveness.has_patience or not is_bounded
         self.speeds = (False,) if is_quick else (False, True)
@@ -259,6 +258,14 @@ class TimedStalls(Stalls):
     def _explained(self, prefix: Any, *parts: str) -> str:
         slow = ["each message takes its maximum latency"] if prefix.is_slow else []
         return super()._explained(prefix, *parts, *slow)
+
+
+def _timed_duty(untimed: Callable[[Choice], Duty], timing: Timing, step: Choice) -> Duty:
+    """Return the duty of `step`. A timer fires even if it is `unfair`, unless a client may wait."""
+    duty = untimed(step)
+    if step.kind is not Kind.FIRE or (is_named(step.what, [BEGIN]) and BEGIN not in timing.timers):
+        return duty
+    return duty._replace(is_owed=True)
 
 
 def _after(plain: Prefix, taken: Taken) -> Prefix | None:

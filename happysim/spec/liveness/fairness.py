@@ -11,6 +11,9 @@ from dataclasses import dataclass
 from typing import Any, Literal, NamedTuple
 
 from happysim.errors import ScenarioError
+from happysim.model.actions import action_name
+from happysim.model.choice import Choice, Kind
+from happysim.model.timer import BEGIN, is_named
 from happysim.spec.liveness.unanswered import Unanswered
 from happysim.worlds.world import World
 
@@ -115,6 +118,15 @@ def _names(steps: Iterable[object]) -> tuple[str, ...]:
             )
         names.append(step if isinstance(step, str) else step.__name__)
     return tuple(names)
+
+
+def user_step_name(step: Choice) -> str:
+    """Return the name of `step` in a rule if it is an action or begins a client's call, or ""."""
+    if step.kind is Kind.ACT:
+        return action_name(step.what)
+    if step.kind is Kind.INVOKE:
+        return step.kind.value
+    return BEGIN if step.kind is Kind.FIRE and is_named(step.what, [BEGIN]) else ""
 
 
 def eventual_synchrony() -> Fairness:

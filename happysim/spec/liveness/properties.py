@@ -133,8 +133,9 @@ def recovers(
         scenario: The scenario, as for `always`.
         calm_worlds: The most states to visit when looking for one such run.
         fair: `unfair("write")` keeps that action out of those runs, because users may stop, and
-            `weakly_fair("gossip")` says that it never stops. `"client invoke"` names the calls of
-            that script. Without a rule, a recovery that needs an endless action is a doubt.
+            `weakly_fair("gossip")` says that it never stops. `"c1 invoke"` names the calls of a
+            script, and `"c1 call-in"` those of an `async` client. Without a rule, a recovery that
+            needs an endless action is a doubt.
         arguments: Keyword arguments for the scenario.
     """
     if isinstance(calm_worlds, bool) or not isinstance(calm_worlds, int) or calm_worlds < 1:

@@ -12,9 +12,10 @@ from itertools import cycle, islice
 from weakref import WeakKeyDictionary
 
 from happysim.content.plain_text import count_of
-from happysim.model.actions import action_name
 from happysim.model.choice import REPAIRS, Choice, Kind
+from happysim.model.client_role import is_waiting_client
 from happysim.model.raised import Raised
+from happysim.model.timer import BEGIN
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.budget import Budget
 from happysim.spec.continuation_rule import (
@@ -26,7 +27,13 @@ from happysim.spec.continuation_rule import (
 )
 from happysim.spec.liveness.continuation import Ending, Start
 from happysim.spec.liveness.dead_states import DeadStates, Trial
-from happysim.spec.liveness.fairness import Duty, Fairness, Liveness, eventual_synchrony
+from happysim.spec.liveness.fairness import (
+    Duty,
+    Fairness,
+    Liveness,
+    eventual_synchrony,
+    user_step_name,
+)
 from happysim.spec.liveness.stall import Stall, Suspicion
 from happysim.spec.liveness.timed_continuation import timed_start
 from happysim.spec.memoization.memoized_property import MemoizedProperty
@@ -73,7 +80,7 @@ class RecoverySearch:
     """Searches for fault-free runs to `goal`, visiting at most `worlds_max` states each time.
 
     It tries a timed run after the first `nearby` of them. No run takes an action or a call of a
-    script that the `rules` make unfair.
+    client that the `rules` make unfair.
     """
 
     def __init__(
@@ -100,26 +107,29 @@ class RecoverySearch:
         return replace(self.goal, sort=Sort.EVENTUALLY, liveness=liveness)
 
     def _may_take(self, step: Choice) -> bool:
-        if step.kind not in (Kind.ACT, Kind.INVOKE):
+        word = user_step_name(step)
+        if not word:
             return True
-        word = action_name(step.what) if step.kind is Kind.ACT else step.kind.value
         names = {word, f"{step.node} {word}"}
         hows = [rule.how for rule in self.rules if not names.isdisjoint(rule.steps)]
         return hows[-1:] != ["unfair"]
 
     def _check_rules(self, tables: Tables) -> None:
-        """Reject a name in the rules that is not an action, or the calls of a script."""
+        """Reject a name in the rules that is not an action, or the calls of a client."""
         known: set[str] = set()
         for name, process in zip(tables.names, tables.processes, strict=True):
             words = [Kind.INVOKE.value]
             if isinstance(process, NodeProcess):
                 words = [*process.kind.happysim_handlers.actions]
+                if is_waiting_client(process.kind):
+                    words.append(BEGIN)
             known.update(words, (f"{name} {word}" for word in words))
         for rule in self.rules:
             if unknown := [name for name in rule.steps if name not in known]:
                 raise PropertyError(
                     f"{self.goal.name}: {rule}: the scenario has no action {unknown[0]!r}; for "
-                    "@recovers, name an action, or the calls of a script as in 'client invoke'"
+                    "@recovers, name an action, the calls of a script as in 'c1 invoke', or "
+                    f"those of an async client as in 'c1 {BEGIN}'"
                 )
 
     def renew(self) -> None:

@@ -362,3 +362,68 @@ def test_a_script_is_not_named_for_the_call_that_finishes_its_work():
         scripted, lambda world: True, fair=eventual_synchrony(), script=opens_and_closes
     )
     assert advice_on(declare(lambda world: not world["office"].is_open)) == ""
+
+
+class Clerk(Node, client=True):
+    async def on_start(self, host):
+        while True:
+            await host.call("office", Desk.reprice())
+
+
+class SlowClerk(Node, client=True):
+    async def on_start(self, host):
+        while True:
+            await host.call("office", Desk.reprice())
+            await host.sleep(1)
+
+
+class Temp(Node, client=True):
+    async def on_start(self, host):
+        for _ in range(100):
+            await host.call("office", Desk.reprice())
+
+
+class Porter(Node, client=True):
+    async def on_start(self, host):
+        while True:
+            await host.call("office", Desk.toggle())
+            await host.call("office", Desk.toggle())
+
+
+def staffed(client=Clerk, office=Desk, timing=None):
+    faults = Faults(drops=1, droppable=("office", "till"))
+    return World.of(office("office"), Till("till"), client("clerk"), faults=faults, timing=timing)
+
+
+@pytest.mark.parametrize(
+    "timing", [None, slow_case(Timing(latency=(0.001, 0.01)))], ids=["untimed", "timed"]
+)
+@pytest.mark.parametrize("client", [Clerk, slow_case(SlowClerk)])
+def test_an_endless_async_client_is_named(client, timing):
+    world = staffed(client, timing=timing)
+    answer = unfair("clerk call-in")
+    assert advice_on(follows().over(world)) == str(answer)
+    assert advice_on(recovers(world)(is_current)) == str(answer)
+    assert check(follows(answer).over(world), max_worlds=5000).broken
+    assert check(recovers(world, fair=answer)(is_current), max_worlds=60).broken
+    never_stops = weakly_fair("clerk call-in")
+    assert advice_on(follows(never_stops).over(world)) == ""
+    assert advice_on(recovers(world, fair=never_stops)(is_current)) == ""
+
+
+def test_a_simulation_names_an_async_client():
+    declare = eventually(staffed, client=SlowClerk)
+    prop = declare(lambda world: is_current(world) and world["till"].edition > 0)
+    verdict = check(prop, by=simulated(runs=2, until=20))
+    assert any("unfair('clerk call-in')" in note.answer for note in verdict.notes if note.is_doubt)
+
+
+def test_an_async_client_is_not_named_if_it_ends_or_a_timer_repairs():
+    assert advice_on(follows().over(staffed, client=Temp)) == ""
+    assert advice_on(follows().over(staffed, office=RepeatingDesk)) == ""
+    assert advice_on(follows(unfair("clerk call-in")).over(staffed, office=RepeatingDesk)) == ""
+
+
+def test_an_async_client_is_not_named_for_the_call_that_finishes_its_work():
+    declare = leads_to(staffed, lambda world: True, fair=eventual_synchrony(), client=Porter)
+    assert advice_on(declare(lambda world: not world["office"].is_open)) == ""
