@@ -21,7 +21,16 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from happysim.model.note import LostJob, Note, NoteKind, UnfinishedReplay, answered, as_notes
+from happysim.model.note import (
+    LostJob,
+    Note,
+    NoteKind,
+    UnfinishedReplay,
+    answered,
+    as_notes,
+    joined,
+    kind_of,
+)
 from happysim.spec.budget import budget_sample_of
 from happysim.spec.determinism.hidden_state import check_hidden_state, check_unwatched_state
 from happysim.spec.partial_samples import partial_sample_of
@@ -121,6 +130,9 @@ def objection_to(covered: Covered) -> str:
         return gap
     if (hidden := covered.tables.hidden_state) is not None and hidden.gap:
         return hidden.gap
+    assumed = covered.tables.assumptions
+    if gap := joined(note for note in assumed if kind_of(note) is NoteKind.SAMPLED):
+        return gap
     if not covered.has_start:
         return NO_START
     return ""

@@ -3,6 +3,9 @@
 Fields are saved one by one, so after the handler the object holds a copy of that value. Its
 snapshot records which parts are such copies. A write to one would not reach the field, so it is
 rejected. If the node changes the field instead, the copy is updated before the object's next use.
+
+A list's item may have moved, and a field that stores a result may have been assigned again. If such
+a value differs from the object's part, no write need have been missed, so a pass is only a sample.
 """
 
 from __future__ import annotations
@@ -26,7 +29,7 @@ from happysim.model.adoption.adopted_outside import PROXY_MODULES
 from happysim.model.adoption.cached_methods import cached_method_doubts
 from happysim.model.host import Host
 from happysim.model.node import Node
-from happysim.model.note import MAY_ACCUSE, Note, assumption, doubt, unexplored
+from happysim.model.note import MAY_ACCUSE, Note, assumption, doubt, sampled, unexplored
 from happysim.model.site import SiteOwner
 from happysim.sandbox.cpython import FIELD_ATOMS, attributes_of, nested_code
 from happysim.sandbox.place_names import ONE_PLACE
@@ -35,6 +38,9 @@ from happysim.sandbox.reachable_code import ReachableCode
 # The fields that are loaded. `vars` would load all fields of a node that logs its reads.
 _loaded_fields = vars(Node)["__dict__"].__get__
 _INDEX = re.compile(r"\[\d+\]")
+# It precedes the field in the `SharedPart` of a result.
+_RESULT = "="
+_GONE = object()
 _CONTAINERS = (list, set, deque, bytearray, dict)
 # The `__hash__` of a class whose instances may change.
 _BY_IDENTITY: tuple[Any, ...] = (None, object.__hash__)
@@ -45,13 +51,20 @@ class _Copy:
     """A `part` of an adopted object that stands for the value at `path` in the node's `field`.
 
     `path` is "" if that value is inside another adopted object. `before` is the part's state when
-    it was last equal to that value.
+    it was last equal to that value. If it `is_result`, the node has stored a part of the object
+    there, and may replace it.
     """
 
     part: Any
     field: str
     path: str
     before: Snapshot
+    is_result: bool = False
+
+    @property
+    def place(self) -> tuple[str, str]:
+        """The field and the path, as a `SharedPart` has them."""
+        return (_RESULT + self.field if self.is_result else self.field), self.path
 
 
 class Sharing:
@@ -75,6 +88,8 @@ class Sharing:
         self._unplaced: list[tuple[Any, Any]] = []
         # The mutable arguments of calls, by address.
         self._received: dict[int, Any] = {}
+        # The results that the node has stored where it may replace them, and their places.
+        self._results: dict[int, tuple[str, str]] = {}
 
     @property
     def node(self) -> Node | None:
@@ -84,9 +99,8 @@ class Sharing:
     @property
     def is_active(self) -> bool:
         """Whether the object shares a value, or has been given one that it may share."""
-        return bool(
-            self._received or self._recorded or self._originals or self._copies or self._unplaced
-        )
+        is_given = self._received or self._results or self._originals or self._unplaced
+        return bool(is_given or self._recorded or self._copies)
 
     def belongs_to(self, node: Node | None = None) -> None:
         """Set the node that holds the object. The default is the node whose method is running."""
@@ -120,16 +134,15 @@ class Sharing:
             self.belongs_to()
 
     def hand_out(self, results: list[Any]) -> None:
-        """Note those `results` of the object that the node keeps for life. They may be its parts.
-
-        A field that is assigned after the start is taken to hold a copy, as a disk does.
-        """
+        """Note those `results` of the object that the node has stored. They may be its parts."""
         if not (mutable := self._mutable_among(results)):
             return
         self.belongs_to()
         for address, (field, path) in self._places(mutable.values()).items():
             if path == field and field not in _assigned_by(_class_of(self.node), "on_start"):
                 self._received[address] = mutable[address]
+            elif path:
+                self._results[address] = field, path
 
     def attach(self, made: Any) -> None:
         """Find the shared parts in `made`, the live object."""
@@ -167,7 +180,10 @@ class Sharing:
             return
         for each in self._copies:
             value = _original_of(each, node)
-            if value is each.part or Snapshot.of(value) == each.before:
+            if value is each.part or (value is not _GONE and Snapshot.of(value) == each.before):
+                continue
+            if value is _GONE or each.is_result or _INDEX.search(each.path):
+                _note(_maybe_stale(type(owner).__name__, each.field), node)
                 continue
             if Snapshot.of(each.part) != each.before:
                 continue  # `check` decides.
@@ -175,10 +191,8 @@ class Sharing:
             is_same = not is_assigned and not is_replayed
             if is_same and _overwrite(each.part, value):
                 each.before = Snapshot.of(each.part)
-            elif (host := on_stack(Host)) is not None:
-                host._site.assumed.add(_stale_field(type(owner).__name__, each.field))
-            elif _is_view(node) and (site := cast("Any", node)._happysim_site) is not None:
-                site.assumed.add(_stale_field(type(owner).__name__, each.field))
+            else:
+                _note(_stale_field(type(owner).__name__, each.field), node)
 
     def check(self, owner: Any, is_final: bool = False) -> None:
         """Raise `ProtocolError` if the adopted object `owner` has made a write that a field misses.
@@ -189,7 +203,9 @@ class Sharing:
             return
         for each in self._copies:
             is_assigned = bool(each.path) and each.field in _assigned_by(_class_of(node))
-            if (is_assigned and not is_final) or (now := Snapshot.of(each.part)) == each.before:
+            if (is_assigned or each.is_result) and not is_final:
+                continue
+            if (now := Snapshot.of(each.part)) == each.before:
                 continue
             if each.path:
                 held = values_in(getattr(node, each.field, None), each.field)
@@ -197,7 +213,9 @@ class Sharing:
                 if stored in (None, now) or (is_assigned and stored != each.before):
                     each.before = now  # The field has the write, or no longer holds this value.
                     continue
-            raise ProtocolError(_lost_write(type(owner).__name__, node, each))
+            if not each.is_result:
+                raise ProtocolError(_lost_write(type(owner).__name__, node, each))
+            _note(_maybe_stale(type(owner).__name__, each.field), node)
 
     def shared(self, owner: Any, parts: list[Any] | None) -> tuple[SharedPart, ...]:
         """Return the shared parts of the adopted object `owner`, after a final `check`.
@@ -205,17 +223,17 @@ class Sharing:
         `parts` are its parts in the order of its snapshot, or None if it has not been used.
         """
         kept, found = self._originals, self._recorded
-        is_kept = (
-            self._copies or self._unplaced or self._received.keys() & map(address_of, parts or ())
-        )
+        given = self._received.keys() | self._results.keys()
+        is_kept = self._copies or self._unplaced or given.intersection(map(address_of, parts or ()))
         if parts is not None and not is_kept:
             return ()
         if parts is not None:
             numbers = {address_of(each): number for number, each in enumerate(parts)}
             self._copies = [each for each in self._copies if address_of(each.part) in numbers]
             self._place()
+            self._watch_results(parts)
             self.check(owner, is_final=True)
-            found = [(numbers[address_of(e.part)], e.field, e.path) for e in self._copies]
+            found = [(numbers[address_of(each.part)], *each.place) for each in self._copies]
             kept = {numbers[at]: each for at, each in self._received.items() if at in numbers}
         places = self._places(kept.values())
         new = [
@@ -224,6 +242,20 @@ class Sharing:
             if address_of(e) in places
         ]
         return tuple(sorted({*found, *new}))
+
+    def _watch_results(self, parts: list[Any]) -> None:
+        """Watch those `parts` that the node has just stored, in place of the results before."""
+        places = set(self._results.values())
+        self._copies = [
+            each
+            for each in self._copies
+            if not (each.is_result and (each.field, each.path) in places)
+        ]
+        watched = {(address_of(each.part), each.path) for each in self._copies}
+        for part in parts:
+            place = self._results.get(address_of(part))
+            if place is not None and (address_of(part), place[1]) not in watched:
+                self._copies.append(_Copy(part, *place, Snapshot.of(part), is_result=True))
 
     def _places(self, values: Iterable[Any]) -> dict[int, tuple[str, str]]:
         """Return the field and path of each outermost one of `values` that the node holds."""
@@ -249,16 +281,30 @@ class Sharing:
 
 
 def _original_of(copy: _Copy, node: Node) -> Any:
-    """Return the value at the path of `copy` in `node`, or else the copy itself.
-
-    The index of an item says nothing, because the items before it may have gone.
-    """
+    """Return the value at the path of `copy` in `node`, or `_GONE`. Without a path, the copy."""
     whole = getattr(node, copy.field, None)
     if copy.path == copy.field:
         return whole
-    if not copy.path or _INDEX.search(copy.path):
+    if not copy.path:
         return copy.part
-    return next((value for at, value in values_in(whole, copy.field) if at == copy.path), copy.part)
+    return next((value for at, value in values_in(whole, copy.field) if at == copy.path), _GONE)
+
+
+def _note(note: Note, node: Node) -> None:
+    """Add `note` to the verdict, from a handler of `node` or a property that reads it."""
+    if (host := on_stack(Host)) is not None:
+        host._site.assumed.add(note)
+    elif _is_view(node) and (site := cast("Any", node)._happysim_site) is not None:
+        site.assumed.add(note)
+    elif (process := on_stack(SiteOwner)) is not None:
+        process.site.assumed.add(note)
+
+
+def _maybe_stale(owner: str, field: str) -> Note:
+    return sampled(
+        f"an adopted {owner} and the field `{field}` have separate copies of one value, and one "
+        "may have missed a write; for a proof, pass or store a copy"
+    )
 
 
 def _stale_field(owner: str, field: str) -> Note:
@@ -338,7 +384,8 @@ def parts_of(value: Any, interns: bool) -> list[Any]:
 
 
 def _copy(part: Any, field: str, path: str) -> _Copy:
-    return _Copy(part, field, path, Snapshot.of(part))
+    is_result = field.startswith(_RESULT)
+    return _Copy(part, field.removeprefix(_RESULT), path, Snapshot.of(part), is_result)
 
 
 def _is_mutable(value: Any) -> bool:

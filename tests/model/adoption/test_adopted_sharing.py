@@ -323,3 +323,43 @@ def test_a_node_may_keep_the_latest_result_of_the_object():
         node.other = node.library.storage[-1]
 
     assert searched(server(None, start, work)).other == [2]
+
+
+def verdict_on(disk, start, work):
+    node = server(disk, start, work)
+    return check(always(lambda: World.of(node))(lambda world: world["a"].library.read() >= 0))
+
+
+def gives_an_item(node):
+    node.library = adopt(Library, node.disk[0])
+
+
+def stores_a_result_inside(node):
+    node.library = adopt(Library, [])
+    node.disk = [node.library.storage]
+
+
+@pytest.mark.parametrize("start", [gives_an_item, stores_a_result_inside])
+def test_a_write_to_a_shared_item_leaves_no_proof(start):
+    verdict = verdict_on([[]], start, lambda node: node.disk[0].append(1))
+    assert verdict.is_sampled
+    assert not verdict.doubts
+    assert verdict_on([[]], start, lambda node: node.library.read()).holds
+
+
+def test_a_write_that_a_result_inside_a_field_misses_leaves_no_proof():
+    assert verdict_on(None, stores_a_result_inside, Server.work).is_sampled
+
+
+@pytest.mark.parametrize("change", [Server.work, lambda node: node.disk.append(1)])
+def test_a_write_to_a_result_that_is_stored_after_the_start_leaves_no_proof(change):
+    def start(node):
+        node.library = adopt(Library, [])
+
+    def work(node):
+        if node.steps == 1:
+            node.disk = node.library.storage
+        else:
+            change(node)
+
+    assert verdict_on(None, start, work).is_sampled
