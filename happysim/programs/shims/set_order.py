@@ -22,6 +22,12 @@ from happysim.programs.heap.isolated_modules import is_own
 
 # These iterate over a set for their caller.
 _HELPER_MODULES = frozenset({"_weakrefset", "collections", "heapq", "happysim.content.stable_set"})
+# The other loops of a framework are taken to be over its own sets. These are over the user's.
+_SERIALIZERS = {
+    "fastapi.encoders": ("jsonable_encoder",),
+    "pydantic.main": ("model_dump", "model_dump_json"),
+    "pydantic.type_adapter": ("dump_python", "dump_json"),
+}
 _EXECUTORS = "concurrent.futures._base"
 
 
@@ -31,7 +37,7 @@ def observe(config: ProgramConfig, elements: Iterable[object], caller: FrameType
         caller = caller.f_back
     if _is_of_engine(caller) or SET_ORDERS not in config.left_out:
         return
-    if not is_own(config.ownership, caller):
+    if not (is_own(config.ownership, caller) or _is_serializer(caller)):
         return
     if order_of(islice(elements, ELEMENTS_MAX)) is Order.FIXED or is_aside():
         return
@@ -42,6 +48,11 @@ def observe(config: ProgramConfig, elements: Iterable[object], caller: FrameType
 def _is_helper(frame: FrameType) -> bool:
     module = frame.f_globals.get("__name__")
     return module in _HELPER_MODULES or (module == _EXECUTORS and frame.f_code.co_name == "map")
+
+
+def _is_serializer(frame: FrameType) -> bool:
+    functions = _SERIALIZERS.get(frame.f_globals.get("__name__", ""))
+    return functions is not None and frame.f_code.co_name in functions
 
 
 def _is_of_engine(frame: FrameType) -> bool:

@@ -251,3 +251,30 @@ def test_sets_are_left_as_they_were():
     assert check(no_deadlock(expecting), by=bfs()).is_sampled
     assert type(iter(names())).__name__ == "set_iterator"
     assert type(set.pop) is type(set.add)
+
+
+@pytest.mark.parametrize("way", ["fastapi", "python", "json", "adapter"])
+@pytest.mark.parametrize("kind", [set, list])
+def test_a_set_that_a_framework_serializes_leaves_no_proof(way, kind):
+    pydantic = pytest.importorskip("pydantic")
+    encoders = pytest.importorskip("fastapi.encoders")
+
+    class Team(pydantic.BaseModel):
+        members: kind[str]
+        title: str = ""
+        size: int = 0
+
+    adapter = pydantic.TypeAdapter(Team)
+
+    async def main():
+        team = Team(members=kind(["ann", "bob"]), title="ops")
+        if way == "fastapi":
+            return encoders.jsonable_encoder({"members": team.members, "title": team.title})
+        if way == "adapter":
+            return adapter.dump_json(team)
+        if way == "python":
+            return team.model_dump(mode="json", exclude_unset=True)
+        return team.model_dump_json(exclude={"size", "title"})
+
+    report, prop = report_on(main)
+    assert is_passing_sample(report, prop) if kind is set else report[prop].holds
