@@ -32,7 +32,7 @@ from types import (
 from typing import Any, NamedTuple
 
 from happysim.sandbox.cpython import ATOMS, attributes_of, imports_in
-from happysim.sandbox.name_uses import name_uses
+from happysim.sandbox.name_uses import REFLECTION, name_uses
 from happysim.sandbox.ownership import Owner, Ownership
 
 # Their threads and objects only observe a process, or run its checks.
@@ -92,6 +92,7 @@ class Footprint:
         # The user's modules, classes and instances, by the first part of a `Variable`.
         self.namespaces: dict[int, tuple[str, Mapping[str, Any]]] = {}
         self.assigned_attributes: set[str] = set()
+        self.may_compute_names = False
         self._assigned: set[Variable] = set()
         self._attributes: set[str] = set()
         self._passed_on = {""}
@@ -193,6 +194,8 @@ class Footprint:
 
     def _add_code(self, code: CodeType, space: dict[str, Any]) -> None:
         uses = name_uses(code)
+        if REFLECTION & uses.globals or "__dict__" in uses.attributes:
+            self.may_compute_names = True
         self._attributes |= uses.attributes
         self._passed_on |= uses.passed_on
         self.assigned_attributes |= uses.assigned_attributes

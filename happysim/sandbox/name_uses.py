@@ -21,6 +21,8 @@ _READING_BUILTINS = frozenset(
 )
 # Their assignments to attributes are taken to be to a new object.
 _CONSTRUCTORS = frozenset({"__init__", "__post_init__", "__new__"})
+# With these, code can use a variable whose name it has computed.
+REFLECTION = frozenset({"getattr", "setattr", "delattr", "vars", "globals"})
 
 
 @dataclass

@@ -131,6 +131,16 @@ def describe_sharing(checked: Footprint, threads: Iterable[OlderThread]) -> str:
     return ""
 
 
+def possible_sharing(checked: Footprint, threads: Iterable[OlderThread]) -> str:
+    """Describe an object that `checked` code may share with a thread by a computed name, or ""."""
+    for thread in threads:
+        if checked.may_compute_names or thread.footprint.may_compute_names:
+            for address, (title, _) in checked.namespaces.items():
+                if address in thread.footprint.namespaces:
+                    return f"may share a part of `{title}` with the thread {thread.name!r}"
+    return ""
+
+
 def sharing_text(data: str, thread: str) -> str:
     """Return the middle of an error's sentence, which goes on with what `thread` came before."""
     return f"shares `{data}` with the thread {thread!r}, which was started before"

@@ -318,3 +318,18 @@ def test_the_thread_of_a_library_is_an_error_once_a_run_uses_its_data(monkeypatc
             with pytest.raises(HappysimError, match=NAMED):
                 run(lambda: getattr(exporter, method)() or None)
     assert not exporter.spans
+
+
+@pytest.mark.parametrize(
+    ("work", "use", "is_proved"),
+    [
+        ("vars(service)['beats'] += 1", "return service.beats", False),
+        ("service.beats += 1", "return getattr(service, 'BEATS'.lower())", False),
+        ("service.beats += 1", "return service.serve()", True),
+    ],
+)
+def test_a_computed_name_in_a_shared_object_leaves_no_proof(work, use, is_proved) -> None:
+    app = module_with(work, use)
+    with running(app.loop):
+        verdict = in_program(app.use)
+    assert verdict.holds if is_proved else verdict.unknown and verdict.is_sampled

@@ -20,6 +20,7 @@ from happysim.sandbox.older_threads import (
     describe_sharing,
     footprint_of,
     older_threads,
+    possible_sharing,
     sharing_text,
 )
 from happysim.sandbox.ownership import Ownership
@@ -98,6 +99,7 @@ class ThreadData:
 
     def __init__(self, found: Reachable, roots: dict[str, Any], ownership: Ownership) -> None:
         self.sharing = ""
+        self.possible_sharing = ""
         # The name of a thread that holds it, for each object by `id`, and for each location.
         self.holders: dict[int, str] = {}
         self._held: list[dict[int, Any]] = []
@@ -109,6 +111,7 @@ class ThreadData:
         modules = [(value.__name__, value) for value in found.objects if type(value) is ModuleType]
         program = footprint_of([*roots.items(), *modules], ownership)
         self.sharing = describe_sharing(program, threads)
+        self.possible_sharing = possible_sharing(program, threads)
         for thread in threads:
             _leave_out(found, thread.footprint, program)
         for thread in threads:

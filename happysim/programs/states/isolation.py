@@ -24,6 +24,7 @@ from typing import Any, cast
 from weakref import WeakSet
 
 from happysim.content.garbage_collection import rare_collection
+from happysim.model.note import sampled
 from happysim.programs.clock import CLOCK_WORDS, monotonic_start_ns
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, StartAgain
@@ -217,6 +218,10 @@ class Isolation:
                 f"program {self.config.name} {sharing} it, so no search can schedule it; start "
                 "the thread inside the program, or in an async fixture, or end it before the check"
             )
+        possible = self.thread_data.possible_sharing
+        if possible and "threads" not in self.config.allows:
+            text = f"program {self.config.name} {possible}, by a computed name"
+            self.config.notes.gaps.add(sampled(text))
 
     def _guard_real_files(self) -> None:
         """Keep the program's finalizers, and the objects in C that it holds, off the real files."""
