@@ -58,7 +58,7 @@ class Outcome(NamedTuple):
 
 def outcome_line(run: Run) -> str:
     """Return the line with which a new process reports its `run`."""
-    outcome = Outcome(digest_of(run), run.wrong is not None, _loaded_code_may_see_set_order())
+    outcome = Outcome(digest_of(run), run.wrong is not None, _may_see_set_order(run))
     return _PREFIX + json.dumps(outcome)
 
 
@@ -79,7 +79,7 @@ def doubt_about(
     if not trace.hash_seeds:
         return ""
     if is_hosted(trace):
-        if trace.search_size is not None and not _loaded_code_may_see_set_order():
+        if trace.search_size is not None and not _may_see_set_order(run):
             return ""
         return f"{_UNTRIED}, because the trace needs its test"
     own_seed = os.environ.get("PYTHONHASHSEED")
@@ -112,7 +112,10 @@ def _reason_for_more_seeds(trace: Trace, run: Run, first: Outcome) -> str:
     return ""
 
 
-def _loaded_code_may_see_set_order() -> bool:
+def _may_see_set_order(run: Run) -> bool:
+    """Return whether the user's source may see it, or a program of `run` may have, in a library."""
+    if run.worlds and run.worlds[-1].tables.gap:
+        return True
     return may_see_set_order(source.text for source in loaded_sources().values())
 
 

@@ -98,6 +98,11 @@ def test_a_replay_objects_only_if_the_hash_seed_hides_the_bug(tmp_path):
     assert "Replay it with PYTHONHASHSEED=" in " ".join(said.split())
     assert "the code may depend on the order of a set" in " ".join(said.split())
 
+    # The source does not show this set, as if a library had made it.
+    hidden = edited.replace("{'a', 'b'}", "eval(\"{'a', 'b'}\")")
+    (tmp_path / "app.py").write_text(hidden)
+    assert "Replay it with PYTHONHASHSEED=" in " ".join(python(seeds[first], *replay[1:]).split())
+
     (tmp_path / "app.py").write_text(SOURCE.format("sorted({'a', 'b'})"))
     said = python(*replay)
     assert "no longer violated" in said
