@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import importlib
 import logging
 import logging.handlers
@@ -233,6 +234,26 @@ def test_a_thread_with_its_own_data_beside_the_programs_loses_no_update() -> Non
     counts = app.ticks, app.service.beats, app.slotted.beats, len(app.service.rows)
     assert counts == (len(app.seen),) * 4
     assert (app.mode, app.service.requests, app.slotted.requests) == ("real", 0, 0)
+
+
+def test_the_runs_of_an_earlier_check_do_not_rewind_a_thread(monkeypatch) -> None:
+    app = module_with("pass", "global mode; mode = 'run'; time.sleep(1); time.sleep(1)")
+    assert check(
+        always(lambda: World.of(program("p", app.use)))(lambda w: True), max_worlds=2
+    ).unknown
+    app.ticks = 1
+    seen = []
+    swap = Isolation.swap
+
+    def watched_swap(self, wanted):
+        before = swap(self, wanted)
+        seen.append(app.ticks)
+        return before
+
+    monkeypatch.setattr(Isolation, "swap", watched_swap)
+    gc.collect()
+    assert in_program(lambda: None).holds
+    assert set(seen) == {1}
 
 
 @pytest.mark.slow

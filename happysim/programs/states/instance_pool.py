@@ -11,20 +11,29 @@ from collections.abc import Sequence
 
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.local_state import LocalState, Move
+from happysim.sandbox.patching import PATCHES
 
 # At most this many predecessors of a state are searched for an instance.
 _LOOKED_AT_MAX = 40
 
 
 class InstancePool:
-    """A pool of at most `most` paused instances, which closes the oldest first."""
+    """A pool of at most `most` paused instances, which closes the oldest first.
+
+    It closes all at the end of a check. Closing one swaps its globals in, so later that would take
+    the globals of a newer thread back to this time.
+    """
 
     def __init__(self, most: int) -> None:
         self.most = most
         self._states: dict[Instance, LocalState] = {}
         self._runs: dict[LocalState, list[Instance]] = {}
+        self._closes_at_end = False
 
     def keep(self, local: LocalState, instance: Instance) -> None:
+        if not self._closes_at_end and PATCHES.is_checking:
+            self._closes_at_end = True
+            PATCHES.at_end.append(self._end_check)
         instance.is_pooled = True
         # No call comes between the two, because Ctrl-C could interrupt it.
         self._runs[local], self._states[instance] = [*self._runs.get(local, ()), instance], local
@@ -65,6 +74,10 @@ class InstancePool:
                     onward[before] = move
                     waiting.append(before)
         return None, local.first_path()
+
+    def _end_check(self) -> None:
+        self._closes_at_end = False
+        self.close()
 
     def close(self, but: int = 0) -> None:
         while len(self._states) > but:
