@@ -56,7 +56,7 @@ _DRIVERS = {
 }
 COMPILED_DRIVERS = frozenset(each.partition(".")[0] for each in _DRIVERS)
 # The audit event of a driver's call outside of checked code. Its argument names the call.
-DRIVER_EVENT = "happysim.driver"
+DRIVER_EVENT = "happysim/driver"
 # These also send for Python's own sockets.
 _OF_TLS = ("libssl", "libcrypto")
 _THREADED = [each.threaded_binary for each in LIBRARIES.values() if each.threaded_binary]

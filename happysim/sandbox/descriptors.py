@@ -21,7 +21,7 @@ _FCNTL: dict[str, Any] = {}
 with suppress(ImportError):  # Windows lacks it.
     _FCNTL = dict(vars(importlib.import_module("fcntl")))
 # The audit event of a write to a file that is open already. Its argument is the path.
-WRITE_EVENT = "happysim.write"
+WRITE_EVENT = "happysim/write"
 _WRITES = os.O_WRONLY | os.O_RDWR
 # The folders that hold the copies of virtual disks.
 SCRATCH: set[str] = set()

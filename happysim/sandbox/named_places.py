@@ -23,7 +23,7 @@ from happysim.sandbox.other_tools import namespace_of
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 from happysim.sandbox.place_names import Place
 from happysim.sandbox.rejecting_sandbox import is_free_module
-from happysim.sandbox.saved_values import Attribute, Global
+from happysim.sandbox.saved_values import Attribute, ClassAttribute, Global
 from happysim.sandbox.stacks import variables_of
 from happysim.sandbox.value_summaries import (
     CODE,
@@ -257,7 +257,7 @@ def _in_class(kind: type, found: _Places) -> list[Any]:
     """
     attributes = _attributes(kind)
     for name in attributes:
-        found[_class_attribute(kind, name)] = Attribute(kind, name)
+        found[_class_attribute(kind, name)] = ClassAttribute(kind, name)
     found[_part_of(kind, "__dict__", f"the attributes of {kind.__name__}")] = AttributeNames(kind)
     values = [each for each in vars(kind).values() if type(each) in CODE]
     values += attributes.values()
@@ -337,7 +337,7 @@ def variables_of_library(frame: FrameType) -> _Places:
         if issubclass(type(kind), type) and kind.__module__ == module:
             for name in sorted(names & vars(kind).keys()):
                 if not hasattr(type(vars(kind)[name]), "__get__"):
-                    found[_class_attribute(kind, name)] = Attribute(kind, name)
+                    found[_class_attribute(kind, name)] = ClassAttribute(kind, name)
     return found
 
 

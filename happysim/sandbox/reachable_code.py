@@ -17,7 +17,7 @@ from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 
 from happysim.sandbox.annotations import is_annotation_code
-from happysim.sandbox.cpython import closure_of, imports_in, names_in
+from happysim.sandbox.cpython import closure_of, dict_of, imports_in, names_in
 from happysim.sandbox.ownership import Owner, Ownership
 
 _FOLLOWED = (Owner.USER, Owner.GENERATED)
@@ -114,10 +114,7 @@ class ReachableCode:
             spaces = [vars(base) for base in value.__mro__ if self._is_users(base)]
             self._namespaces += spaces
             return [space.get(name) for space in spaces for name in ("__init__", "__call__")]
-        try:
-            attributes = object.__getattribute__(value, "__dict__")
-        except AttributeError:
-            attributes = {}
+        attributes = dict_of(value)
         if self._is_users(kind):
             self._namespaces.append(attributes)
             return [kind]

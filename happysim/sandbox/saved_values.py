@@ -52,6 +52,13 @@ class Attribute:
         return undo
 
 
+class ClassAttribute(Attribute):
+    """Reads a class's own attribute. It calls no descriptor, which may give a new object."""
+
+    def __call__(self) -> Any:
+        return vars(self.owner).get(self.name)
+
+
 def saved_contents(value: Any) -> Undo:
     """Return a function that gives `value` its present items or attributes again."""
     if isinstance(value, dict | list | set | deque):

@@ -15,7 +15,7 @@ from typing import Any
 
 from happysim.sandbox.cpython import dict_of, slots_of
 from happysim.sandbox.ownership import Ownership
-from happysim.sandbox.saved_values import Attribute, Global
+from happysim.sandbox.saved_values import Attribute, ClassAttribute, Global
 from happysim.sandbox.value_summaries import NUMBERS, is_iterator, objects_in, summary_of
 
 # Work is counted in compared items, which take about 20 ns each. A small check has enough to
@@ -126,6 +126,8 @@ def _in_c(look: _Reader) -> _Reader:
     """Return a function that does what `look` does, if possible without a frame."""
     if isinstance(look, Global):
         return partial(look.space.get, look.name)
+    if isinstance(look, ClassAttribute):
+        return partial(vars(look.owner).get, look.name)
     if isinstance(look, Attribute):
         return partial(getattr, look.owner, look.name, None)
     return look
