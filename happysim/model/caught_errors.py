@@ -17,7 +17,7 @@ from traceback import walk_stack
 from types import FrameType, FunctionType, ModuleType
 from typing import Any, NamedTuple, Protocol, TypeVar, cast
 
-from happysim.errors import DiskFull, HappysimError
+from happysim.errors import DiskFull, HappysimError, NothingToChoose
 from happysim.model.caught_assertions import (
     ASSERTION_WATCHERS,
     CAUGHT_ADVICE,
@@ -180,6 +180,9 @@ def _is_hidden(entry: LoggedError) -> bool:
         return True
     catcher = trace.tb_frame
     if owner_of_file(catcher.f_code.co_filename) is Owner.ENGINE:
+        return False
+    # The native kernel catches this without a frame, so the last frame is one that it has ended.
+    if isinstance(entry.error, NothingToChoose) and catcher.f_lasti == trace.tb_lasti:
         return False
     # `fate_of` knows more ways to expect an assertion.
     return isinstance(entry.error, AssertionError) or not _names_class(catcher, entry.error)
