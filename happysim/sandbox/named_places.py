@@ -83,6 +83,8 @@ class MutatedResults:
             is_own = is_followed(type(kept).__module__, self.ownership)
             if is_own or isinstance(kept, _CONTAINERS) or state_reader_of(kept):
                 fresh = self.cached.__wrapped__(*arguments, **keywords)
+                if type(kept) in _CONTAINERS and kept == fresh:  # Its order may vary, as in C.
+                    return False
                 return bool(self._summary_of(kept) != self._summary_of(fresh))
         return False
 
@@ -184,7 +186,9 @@ class Walk:
         """Add the results of the function `cached`. Caching is allowed, but mutating one is not."""
         if is_followed(cached.__module__, self._ownership):
             text = f"the cache of `{cached.__qualname__}`"
-            self.places[_part_of(cached, "cache", text)] = MutatedResults(cached, self._ownership)
+            if self._ownership.of_module(cached.__module__) is Owner.USER:
+                place = _part_of(cached, "cache", text)
+                self.places[place] = MutatedResults(cached, self._ownership)
             self.unwatched.add(text)  # The objects of libraries among its results are not compared.
 
     def _in_code(self, code: type | FunctionType) -> list[Any]:

@@ -284,6 +284,15 @@ def test_any_mutated_result_of_a_cache_is_an_error(typed, by_keyword):
         check_with(write, lambda: True, steps=20)
 
 
+def test_a_cached_dict_whose_order_varies_is_not_a_change():
+    @functools.cache
+    def roles(term):
+        names = ["ann", "bob"]
+        return dict.fromkeys(names if not roles.cache_info().currsize else names[::-1])
+
+    assert check_with(lambda step: roles(0), lambda: True, steps=3).holds
+
+
 def test_an_object_of_a_library_that_is_written_before_each_read_is_an_error(library):
     breaker = library.Breaker()
     with pytest.raises(DeterminismError, match="probably in `breaker`"):
