@@ -10,6 +10,8 @@ from functools import lru_cache
 from types import FunctionType, ModuleType
 
 from happysim.sandbox.reachable_code import ReachableCode
+from happysim.search.vacuity.helpers import Methods, Scope
+from happysim.search.vacuity.shapes import nodes_in
 from happysim.search.vacuity.sources import (
     Definition,
     definition_of,
@@ -24,8 +26,9 @@ _SEPARATOR = re.compile(r"[.\[]")
 
 def ineffective_checks(prop: Property) -> Iterator[str]:
     """Yield the reasons why a check in the source of `prop` can never fail."""
-    for _, definition in _definitions(prop.function):
+    for function, definition in _definitions(prop.function):
         yield from _cached_reasons_in(definition)
+        yield from _misused_results(Scope.of(function, Methods(())))
 
 
 def ignored_later_state(prop: Property) -> str:
@@ -59,6 +62,39 @@ def _reasons_in(definition: Definition) -> Iterator[str]:
                 yield f"line {node.lineno} asserts a comprehension without all() around it"
             case ast.Assert(ast.Tuple([_, *_])):
                 yield f"line {node.lineno} asserts a tuple; leave out its parentheses"
+
+
+def _misused_results(scope: Scope) -> Iterator[str]:
+    """Yield the calls in `scope` whose result is always true, or is a test that is dropped."""
+    for node in nodes_in(scope.body):
+        match node:
+            case ast.Assert(ast.Call() as call):
+                match [helper.result for helper in scope.callees(call)]:
+                    case [ast.Tuple([_, *_])]:
+                        yield f"line {node.lineno} asserts a tuple; assert one of its parts"
+                    case [
+                        ast.GeneratorExp()
+                        | ast.ListComp(ast.Compare(), [ast.comprehension(ifs=[])])
+                    ]:
+                        yield f"line {node.lineno} asserts a comprehension without all() around it"
+            case ast.Expr(ast.Call(called) as call):
+                if any(map(_only_tests, scope.callees(call))):
+                    name = ast.unparse(called)
+                    yield f"line {node.lineno} drops the result of {name}(); assert it"
+
+
+def _only_tests(helper: Scope) -> bool:
+    """Return whether `helper` returns a test, and can do nothing else."""
+    *before, _ = helper.body
+    if any(not isinstance(getattr(statement, "value", None), ast.Constant) for statement in before):
+        return False
+    for node in nodes_in(helper.body):
+        match node:
+            case ast.Call(ast.Name("all" | "any" | "len" | "sum") | ast.Attribute(attr="nodes")):
+                pass
+            case ast.Call():
+                return False
+    return isinstance(helper.result, ast.Compare | ast.Call)
 
 
 def _ends_in_message(test: ast.expr) -> bool:

@@ -103,8 +103,59 @@ def test_a_check_that_cannot_fail_is_vacuous(kind, slip, right, said):
     assert check(kind(pair)(right)).holds
 
 
+def is_idle(world):
+    return world["p"].pc[1] == "idle"
+
+
+def with_reason(world):
+    return is_idle(world), "it is busy"
+
+
+def each_idle(world):
+    return [place == "idle" for place in world["p"].pc]
+
+
+def tuple_of_helper(world):
+    assert with_reason(world)
+
+
+def list_of_helper(world):
+    assert each_idle(world)
+
+
+def dropped_result(world):
+    assert world["p"].pc
+    is_idle(world)
+
+
+def checks_itself(world):
+    assert world["p"].pc
+    return len(world["p"].pc) == 2
+
+
+def checks_through_another(world):
+    return all(checks_itself(world) for _ in world["p"].pc)
+
+
+def drops_only_checked_results(world):
+    assert is_idle(world)
+    checks_itself(world)
+    checks_through_another(world)
+
+
+def test_the_result_of_a_helper_that_asserts_may_be_dropped():
+    assert check(always(pair)(drops_only_checked_results)).holds
+
+
 @pytest.mark.parametrize(
-    ("slip", "said"), [(message_inside, "takes the message"), (list_without_all, "without all")]
+    ("slip", "said"),
+    [
+        (message_inside, "takes the message"),
+        (list_without_all, "without all"),
+        (tuple_of_helper, "asserts a tuple"),
+        (list_of_helper, "without all"),
+        (dropped_result, "drops the result of is_idle"),
+    ],
 )
 def test_a_check_that_is_always_true_is_an_error(slip, said):
     with pytest.raises(PropertyError, match=said):
