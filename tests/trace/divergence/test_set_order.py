@@ -76,7 +76,9 @@ def test_a_trace_that_depends_on_set_order_says_so(tmp_path: Path) -> None:
     assert len(paths) == 4
     assert same.count("as recorded") == 4
     assert "only the order" not in same
-    assert " ".join(other.split()).count("only the order differs") == len(paths), other
+    # Only a scenario has Python's order. The handler that sends `NAMES` sorts them.
+    assert " ".join(other.split()).count("only the order differs") == 3, other
+    assert other.count("as recorded") == 1
 
 
 @pytest.mark.parametrize(
