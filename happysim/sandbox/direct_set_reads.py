@@ -88,24 +88,31 @@ class DirectReads:
 
     def observe_all(self) -> None:
         """Observe each possible read until `stop`, also those that were dropped."""
-        if self._observes_all or self._tool is None:
+        tool = self._tool
+        if self._observes_all or tool is None:
             return
         self._observes_all = True
         for code, _ in list(self._observed.values()):
-            _MONITORING.set_local_events(self._tool, code, 0)
-            monitor_instructions(self._tool, code)
+            _MONITORING.set_local_events(tool, code, 0)
+            self._monitor(tool, code)
+
+    def _monitor(self, tool: int, code: CodeType) -> None:
+        monitor_instructions(tool, code)
+        if self._tool is None:  # Another thread has called `stop` meanwhile.
+            _MONITORING.set_local_events(tool, code, 0)
+            self._observed.pop(_address(code), None)
 
     def stop(self) -> None:
         tool = self._tool
         if tool is None:
             return
+        self._tool = None
         _MONITORING.set_events(tool, _MONITORING.get_events(tool) & ~_MONITORING.events.PY_START)
         for code, _ in list(self._observed.values()):
             # This also undoes DISABLE, which could otherwise hide the code from the next check.
             _MONITORING.set_local_events(tool, code, 0)
         self._observed.clear()
         self._builders.clear()
-        self._tool = None
         self._observes_all = False
 
     def _on_start(self, code: CodeType, offset: int) -> Any:
@@ -119,14 +126,15 @@ class DirectReads:
         return _MONITORING.DISABLE
 
     def _add(self, code: CodeType) -> None:
-        if self._tool is None or not self._is_observed(code.co_filename):
+        tool = self._tool
+        if tool is None or not self._is_observed(code.co_filename):
             return
         if _may_build_set(code):
             self._builders.add(_address(code))
         reads = _possible_reads(code) if _may_read(code) else {}
         if reads or _address(code) in self._builders:
             self._observed[_address(code)] = code, reads
-            monitor_instructions(self._tool, code)
+            self._monitor(tool, code)
 
     def _is_observed(self, file: str) -> bool:
         if file == heapq.__file__:  # `nsmallest` sorts its caller's set.

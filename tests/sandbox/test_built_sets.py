@@ -27,7 +27,9 @@ from happysim import (
     spawn,
 )
 from happysim.errors import DeterminismError
+from happysim.sandbox import direct_set_reads
 from happysim.sandbox.code_observer import shim_tool
+from happysim.sandbox.patching import PATCHES
 from happysim.spec import gate
 from happysim.worlds.past import Past
 
@@ -293,6 +295,24 @@ def test_a_spawned_node_does_not_slow_code_that_it_cannot_reach():
             return sys.monitoring.get_local_events(shim_tool(), listed.__code__)
 
     assert not asyncio.run(main())
+
+
+@pytest.mark.skipif(sys.version_info < (3, 13), reason="no instruction is observed before 3.13")
+def test_a_check_may_end_while_another_thread_begins_a_function(monkeypatch):
+    code = extended.__code__
+    reads = direct_set_reads.DirectReads(lambda elements, frame: None)
+    reads._tool = shim_tool()
+    find_reads = direct_set_reads._possible_reads
+
+    def end_meanwhile(found):
+        if found is code:
+            reads.stop()
+        return find_reads(found)
+
+    PATCHES.release(is_between_tests=False)
+    monkeypatch.setattr(direct_set_reads, "_possible_reads", end_meanwhile)
+    reads._on_start(code, 0)
+    assert not sys.monitoring.get_local_events(shim_tool(), code)
 
 
 class Sharer(Node):
