@@ -91,7 +91,8 @@ CASES = {
     "stale counter": (edn("add|2", "read||0", "read||2"), "", 1, "must be 2"),
     "bank in a table": (table("", "read,,{0 5 1 5}", "read,,{0 5 1 4}"), "", 1, "add up to 9"),
     "wrong workload": (edn("write|1"), "--model bank", 2, "bank workload has no operation 'write'"),
-    "log": ("0\t:invoke\t:write\t1\n0\t:info\t:write\t1\tcan't (\" go\n :ok \"#{1}\"\n", "", 0, ""),
+    "log": ("0\t:invoke\t:write\t1\n0\t:info\t:write\t1\tcan't (\" go\n :ok \"#{1}\"\n", "", 3,
+            "no call succeeded (1 call"),
     "no time": (NIL_READ, "--seconds 1e-9", 3, "unknown: the time limit was reached"),
     "no memory": (edn("txn|[[:w 1 1]]"), "--memory-mib 1", 3, "more than 1 MiB"),
 }  # fmt: skip
