@@ -41,6 +41,7 @@ def test_the_pytest_plugin_imports_almost_nothing() -> None:
         "happysim.sandbox.entropy_log",
         "happysim.sandbox.error_marks",
         "happysim.sandbox.exits",
+        "happysim.sandbox.imported_ahead",
         "happysim.sandbox.intercept",
         "happysim.sandbox.other_tools",
         "happysim.sandbox.own_definitions",

@@ -149,8 +149,8 @@ class Rejoiner(Node):
     **Assumes** that a crash breaks its connections, so that no stale response arrives.
     """
 
-    has_joined: bool = durable(False)
     log: list[str] = durable([])
+    has_joined: bool = durable(False)
     is_trusted: bool = False
 
     def on_start(self, host: Host) -> None:
