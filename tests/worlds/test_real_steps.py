@@ -197,8 +197,9 @@ def walk(number):
     return number
 
 
-@pytest.mark.skipif(not can_fork(), reason="the fault is put only into this process")
 def test_a_worker_confirms_the_steps_that_it_computes(monkeypatch):
+    if not can_fork():  # An earlier test may have left a thread.
+        pytest.skip("the fault is put only into this process")
     lose_identity(monkeypatch)
     here = os.getpid()
 

@@ -262,7 +262,7 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         if caller is not None and config.ownership.of_frame(caller) is Owner.USER:
             text = (
                 f"only one value was tried for a UUID or a token ({place(caller)}); if the code "
-                'only compares it for equality, pass allows=["chance"]'
+                'only compares it for equality, pass allows=["chance"] to World.of'
             )
             config.notes.gaps.add(sampled(text, "one value per UUID", detail=FEWER_ORDERS))
 

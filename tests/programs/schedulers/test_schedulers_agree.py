@@ -153,7 +153,8 @@ class Idle(Node):
     combinations(sized(["ended server", "datagrams"], CASES), [(), (Idle("idle"),)]),
 )
 def test_in_a_search(case, beside) -> None:
-    assert_holds(verdict_on(*CASES[case](), *beside))
+    allows = ["chance"] if case == "clock" else []  # It only compares its UUIDs.
+    assert_holds(verdict_on(*CASES[case](), *beside, allows=allows))
 
 
 @pytest.mark.parametrize("seed", range(3)[:: sized(3, 1)])
