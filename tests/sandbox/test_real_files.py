@@ -149,10 +149,11 @@ class Adopter(Node):
         self.store.add()
         assert not FAILS
 
-declare("plain", lambda: program("p", plain))
+# Its runs share state on purpose, so a search with preemptions has no fixed size.
+declare("plain", lambda: program("p", plain, preemptions=0))
 declare("tasks", lambda: program("p", in_tasks))
 declare("timed", lambda: program("p", in_tasks), simulated(runs=3, until=5), timing=Timing())
-declare("sampled", lambda: program("p", plain), uniform(runs=3))
+declare("sampled", lambda: program("p", plain, preemptions=0), uniform(runs=3))
 declare("shared", lambda: program("p", in_tasks), allows=["state"])
 declare("adopted", lambda: Adopter("n", adopt(Store())))
 """
