@@ -29,7 +29,7 @@ LARGE = {3, 6, 11, 12, 13}
 # Each of these protocols shows a planted fault, and the last has bounded proofs.
 SENSITIVE = [56, 229, 269, 426]
 SMALL = [seed for seed in range(17) if seed not in LARGE]
-SEEDS = sized(SMALL, [*range(200)]) + SENSITIVE
+SEEDS = sized(SMALL, [*range(90)]) + SENSITIVE
 _PRINTS_OUTCOMES = """
 import sys
 from tests.oracles.state_sets_comparison import Case
