@@ -239,8 +239,7 @@ print(World.of(*(Sender(f"n{number}") for number in range(9))).step("act n0 send
 
 
 @pytest.mark.slow
-def test_known_limit_iterating_a_plain_set_made_in_the_handler_depends_on_the_hash_seed() -> None:
-    # happysim can only order the sets in a handler's fields, messages and arguments.
+def test_a_set_that_a_handler_builds_has_one_order_under_each_hash_seed() -> None:
     outputs = {
         subprocess.run(
             [sys.executable, "-c", LOCAL_SET],
@@ -251,7 +250,7 @@ def test_known_limit_iterating_a_plain_set_made_in_the_handler_depends_on_the_ha
         ).stdout
         for seed in range(4)
     }
-    assert len(outputs) > 1
+    assert outputs == {"(<n0 -> n0 Note()>,)\n"}
 
 
 @pytest.fixture(scope="module")

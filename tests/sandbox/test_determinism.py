@@ -158,13 +158,6 @@ def test_known_limit_the_hash_of_a_tuple_of_text_is_not_caught() -> None:
     assert len(world.choices()) == 1
 
 
-def test_known_limit_the_order_of_a_set_made_in_a_handler_is_not_caught() -> None:
-    # It depends on the process's hash seed. A set in a field iterates in canonical order.
-    names = ["n1", "n2", "n3"]
-    world = one_node(lambda node, host: setattr(node, "value", names.index(next(iter(set(names))))))
-    assert len(world.choices()) == 1
-
-
 def test_known_limit_only_a_sample_of_the_runs_is_checked() -> None:
     # The first eight runs of a handler on a node, then one in 61: the ninth is not.
     def body(node: Any, host: Host) -> None:
