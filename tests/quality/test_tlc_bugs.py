@@ -31,7 +31,9 @@ def test_entries_are_chosen_by_name(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_a_violation_has_a_time_and_a_search_that_reaches_the_limit_has_none(tmp_path) -> None:
     assert seconds_of_happysim(entry(tmp_path / "a", COUNTER, "world['a'].n < 2"), 1, 60) < inf
-    assert seconds_of_happysim(entry(tmp_path / "b", ENDLESS, "True"), 1, 2) == inf
+    assert (
+        seconds_of_happysim(entry(tmp_path / "b", ENDLESS, "world['a'].n ** 2 != 2"), 1, 2) == inf
+    )
 
 
 @pytest.mark.slow
