@@ -1,5 +1,6 @@
 """The watchdog, which interrupts code that checks no budget."""
 
+import ctypes
 import math
 import os
 import signal
@@ -10,9 +11,15 @@ from pathlib import Path
 
 import pytest
 
+from happysim import bfs
 from happysim.kernel.memory import used_mib
+from happysim.model.adoption.adopted_outside import STOPPED
 from happysim.sandbox.cap import Cap, CutShort
+from happysim.sandbox.intercept import here
+from happysim.sandbox.set_reads import sorting_sets
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, capped, interruptible, limit_reached
+from happysim.search.stages.stopped_clocks import StoppedClocks
+from happysim.spec.scenario import Bounds
 
 _LATE = """
 import os, signal
@@ -106,3 +113,34 @@ def test_an_inner_cap_ends_only_its_own_block():
 def test_a_capped_block_keeps_the_time_limit_around_it():
     with pytest.raises(OutOfBudget), Watchdog(0.01, None), capped(Cap()):
         spin()
+
+
+@pytest.mark.skipif(not hasattr(signal, "setitimer"), reason="it needs SIGALRM")
+@pytest.mark.parametrize(
+    ("manager", "is_inside"),
+    [
+        (lambda: StoppedClocks(Bounds(by=bfs()), None, tuple), lambda: STOPPED.is_wanted),
+        (sorting_sets, lambda: here.sorts_sets),
+    ],
+    ids=["class", "generator"],
+)
+def test_a_cap_does_not_keep_a_block_from_restoring_its_state(manager, is_inside):
+    class Garbage:
+        # Like a large search, it is freed without running Python code. The next poll ends that.
+        __del__ = ctypes.PyDLL(None).pause
+
+    def search():
+        garbage = Garbage()  # noqa: F841 - it is freed at the return
+        assert is_inside()
+        cap.seconds = 0.0
+
+    def run():
+        with manager():
+            search()
+        spin()
+
+    cap = Cap()
+    # The exception keeps an unfinished generator alive.
+    with pytest.raises(CutShort) as _raised, capped(cap):
+        run()
+    assert not is_inside()
