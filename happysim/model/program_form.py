@@ -28,6 +28,8 @@ PREEMPTIONS = "preemptions"
 INSIDE_LINES = "inside lines"
 # That search also crashes programs between the changes of their files. No option turns that off.
 FILE_CHANGES = "file changes"
+# It shows properties the states between two callbacks of an event loop.
+BETWEEN_CALLBACKS = "between callbacks"
 # It gives adopted objects other values of their large draws, and another order of their sets.
 DRAWS = "draws"
 SET_ORDERS = "set orders"
@@ -35,6 +37,7 @@ SET_ORDERS = "set orders"
 TIMES = "times"
 IDLE_HOURS = "idle hours"
 FINER_OPTIONS = (
+    BETWEEN_CALLBACKS,
     CUTS,
     DRAWS,
     FILE_CHANGES,

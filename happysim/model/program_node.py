@@ -96,6 +96,10 @@ class ProgramNode:
         """Return whether a thread is in the preemption that its program gets by default."""
         return False
 
+    def happysim_is_between_callbacks(self) -> bool:
+        """Return whether an event loop has stopped only so that properties see this state."""
+        return False
+
     def happysim_neglected(self) -> tuple[Note, ...]:
         """Return the doubts that apply if its daemons never read their failed tasks."""
         return ()

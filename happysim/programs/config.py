@@ -10,7 +10,7 @@ from operator import or_
 from typing import Any, NamedTuple
 
 from happysim.model.faults import Faults
-from happysim.model.program_form import CUTS, FINER_STEPS, PREEMPTIONS
+from happysim.model.program_form import BETWEEN_CALLBACKS, CUTS, FINER_STEPS, PREEMPTIONS
 from happysim.model.raised import Tolerated
 from happysim.model.site import OLD_NAMES, OLD_PACE, RAISES_IF_ENDLESS, TOLERATED
 from happysim.model.submission import Submission
@@ -81,6 +81,7 @@ class ProgramConfig:
     # Whether `main` is a plain function, which runs on a thread of its own.
     is_plain: bool = False
     preemptions: int = 0
+    between_callbacks: bool = False
     # Those of `FINER_OPTIONS` that the user has left out, and those that its world then sets to 1.
     left_out: frozenset[str] = frozenset()
     finer_options: tuple[str, ...] = ()
@@ -183,6 +184,8 @@ def _with_finer_steps(config: ProgramConfig) -> ProgramConfig:
     ones: dict[str, Any] = dict.fromkeys(
         config.left_out.intersection(options, (CUTS, PREEMPTIONS)), 1
     )
+    if BETWEEN_CALLBACKS in config.left_out.intersection(options):
+        ones["between_callbacks"] = True
     return replace(config, finer_options=options, **ones) if options else config
 
 

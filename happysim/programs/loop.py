@@ -21,6 +21,7 @@ from happysim.errors import HappysimError, memory_error_in
 from happysim.model.note import approximation, doubt
 from happysim.model.raised import Stack
 from happysim.model.uncaught import UNCAUGHT, Fate
+from happysim.programs.between_callbacks import RUNS_LOOP, CallbackStops
 from happysim.programs.caught_assertions import watch_programs
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, is_assertion
@@ -84,10 +85,12 @@ class Loop(TimedLoop):
         # Whether a timer has fired for the coming turn. A real loop would have polled its sockets
         # before that, so an arrival waits for the next turn.
         self.has_fired_timer = False
-        # How many callbacks are left of a turn that has stopped to let a thread run.
+        # How many callbacks are left of a turn that has stopped for a thread or for properties.
         self.left = 0
         # Whether a callback has run after the end of the first of `tasks`, which is the main one.
         self.has_outlasted_main = False
+        # If a turn also stops for properties: the object that decides after which callbacks.
+        self.stops: CallbackStops | None = None
         # Whether a turn stops for a thread that can run.
         self.yields = False
         # True while no thread is free to run a turn.
@@ -341,6 +344,7 @@ class Loop(TimedLoop):
 
     def run_forever(self) -> None:
         self._check_running()
+        self.config.notes.facts.add((self.config.name, RUNS_LOOP))
         self.serve()
 
     def stop(self) -> None:
@@ -428,7 +432,7 @@ class Loop(TimedLoop):
             self.due += [(_ARRIVED, each) for each in reversed(late)]
 
     def turn(self) -> None:
-        """Run one iteration of the loop, or the rest of one that a thread has interrupted."""
+        """Run one iteration of the loop, or the rest of one that was interrupted."""
         host = self.threads.host
         if host is None:
             self._turn()
@@ -437,6 +441,7 @@ class Loop(TimedLoop):
 
     def _turn(self) -> None:
         ready, threads = self._ready, self.threads
+        stops = self.stops
         count, self.left = self.left, 0
         if not count:
             self.has_fired_timer = False
@@ -451,8 +456,12 @@ class Loop(TimedLoop):
             if not handle._cancelled:
                 if self.tasks and self.tasks[0].done():
                     self.has_outlasted_main = True
-                handle._run()
-                if threads.all and threads.interrupts(self.yields and not self._stopping):
+                if stops is None:
+                    handle._run()
+                else:
+                    stops.run(handle)
+                yields = threads.all and threads.interrupts(self.yields and not self._stopping)
+                if yields or (stops is not None and stops.has_ended_step):
                     self.left = count
                     return
 

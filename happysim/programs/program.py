@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 from happysim.content.freeze import freeze, thaw
 from happysim.errors import FreezeError, ProtocolError
 from happysim.model.host import check_immutable, seconds_pair
-from happysim.model.program_form import CUTS, FINER_OPTIONS, PREEMPTIONS
+from happysim.model.program_form import BETWEEN_CALLBACKS, CUTS, FINER_OPTIONS, PREEMPTIONS
 from happysim.model.waivers import accepts_a_doubt
 from happysim.programs.config import EVERYWHERE, US_PER_S, WINDOW, ProgramConfig, RealClocks
 from happysim.programs.heap.fingerprint_rules import register_all_rules
@@ -53,6 +53,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     daemon: bool = False,
     horizon: int = DEFAULT_HORIZON,
     preemptions: int | None = None,
+    between_callbacks: bool | None = None,
     cancellable: Sequence[str] = (),
     droppable: Sequence[str] = (),
     reorder_timers: bool = True,
@@ -126,6 +127,10 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         preemptions: How many times in one run a thread may be preempted between two lines. By
             default a search tries 0 and then 1, and checks no invariant while a thread is
             preempted.
+        between_callbacks: Whether a search shows properties the state at each `await`, also if
+            another callback is ready. By default it tries False and then True.
+        between_callbacks: Whether a search shows properties the state at each `await`, also if
+            another callback is ready. By default it tries False and then True.
         cancellable: The names of the tasks or coroutine functions that `cancels` applies to. The
             default is the tasks that your code created, those in which a server or a task group
             runs your coroutine, and the requests of an ASGI app. That excludes the main task, a
@@ -154,7 +159,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     target = _imported(target, where) if isinstance(target, str) else target
     main = _main_of(target, arguments, where)
     _reject_green_threads(where)
-    given = {CUTS: cuts, PREEMPTIONS: preemptions}
+    given = {CUTS: cuts, PREEMPTIONS: preemptions, BETWEEN_CALLBACKS: between_callbacks}
     left_out = frozenset(option for option in FINER_OPTIONS if given.get(option) is None)
     cuts = 0 if cuts is None else cuts
     preemptions = 0 if preemptions is None else preemptions
@@ -204,6 +209,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         is_plain=not inspect.iscoroutinefunction(main),
         horizon=Horizon(horizon),
         preemptions=preemptions,
+        between_callbacks=bool(between_callbacks),
         left_out=left_out,
         cancellable=tuple(cancellable),
         droppable=tuple(droppable),

@@ -7,7 +7,7 @@ of the two searches differ, so a trace says to which it belongs.
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, fields
 from functools import cache, cached_property
 from typing import Any
@@ -81,5 +81,14 @@ def is_between_lines(scenario: Scenario, world: Any) -> bool:
     """
     if PREEMPTIONS not in finer_options(scenario):
         return False
+    return any(node.happysim_is_between_lines() for node in _programs_in(world))
+
+
+def is_between_callbacks(world: Any) -> bool:
+    """Return whether an event loop has stopped in `world` only so that properties see it."""
+    return any(node.happysim_is_between_callbacks() for node in _programs_in(world))
+
+
+def _programs_in(world: Any) -> Iterator[Any]:
     names = (name for name, kinds in world.node_classes.items() if any(map(is_program, kinds)))
-    return any(world[name].happysim_is_between_lines() for name in names)
+    return map(world.__getitem__, names)

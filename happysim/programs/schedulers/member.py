@@ -54,6 +54,9 @@ class Member(ProgramNode, Node):
     def happysim_is_between_lines(self) -> bool:
         return self.happysim_local().is_between_lines
 
+    def happysim_is_between_callbacks(self) -> bool:
+        return self.happysim_local().is_between_callbacks
+
     def happysim_neglected(self) -> tuple[Note, ...]:
         return self.happysim_local().neglected
 

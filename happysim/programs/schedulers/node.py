@@ -156,6 +156,9 @@ class Program(ProgramNode, Node):
     def happysim_is_between_lines(self) -> bool:
         return any(local.is_between_lines for local in self.happysim_locals())
 
+    def happysim_is_between_callbacks(self) -> bool:
+        return any(local.is_between_callbacks for local in self.happysim_locals())
+
     def happysim_neglected(self) -> tuple[Note, ...]:
         return tuple(note for local in self.happysim_locals() for note in local.neglected)
 

@@ -18,6 +18,7 @@ from weakref import WeakMethod, ref
 
 from happysim.model.note import Note, NoteKind, assumption
 from happysim.model.uncaught import LIKELY_BUGS, UNCAUGHT, Fate, is_typo
+from happysim.programs.between_callbacks import CallbackStops
 from happysim.programs.errors import Discarded, ProgramError, is_assertion
 from happysim.programs.frames import is_aside, name_of, own_frame, place
 from happysim.programs.heap.changes import differ
@@ -136,6 +137,8 @@ class Instance(SwappedRun):
         factory: Any = loop.get_task_factory()
         if loop.is_asleep:
             found.append(True)
+        if loop.stops is not None and loop.stops.count and self.is_busy:
+            found.append((loop.stops.count, loop.stops.has_ended_step))
         if loop.has_answered and not self.config.orders_by_hash:
             found.append("has answered")
         executor = vars(loop)["_default_executor"]
@@ -158,19 +161,25 @@ class Instance(SwappedRun):
         may_arrive: bool | None,
         scheduler: Scheduler,
         may_cancel: bool = False,
+        shows_callbacks: bool = False,
     ) -> None:
         """Deliver an event, and run the program until it is idle or another event may happen.
 
         `kind` is the type of event, such as `PACKET`, and `what` its argument. The flags say
         whether a timer may fire, data may arrive, or a task may be cancelled at this same instant.
-        A flag of None rules that out even if the program itself triggers such an event. Raises
-        `HappysimError` for behaviour that cannot be checked. An exception of the program is not
-        raised: the method `error` returns it.
+        A flag of None rules that out even if the program itself triggers such an event. If it
+        `shows_callbacks`, the step may also end between two of them; see `between_callbacks.py`.
+
+        Raises `HappysimError` for behaviour that cannot be checked. An exception of the program is
+        not raised: the method `error` returns it.
         """
         loop, network, self.mark, self.reads = self.loop, self.loop.network, None, {}
         loop.scheduler, loop.yields = scheduler, may_arrive is not None
         loop.may_fire, loop.may_arrive = bool(may_fire), bool(may_arrive)
         network.sent, network.written, loop.clock.answers = [], {}, {}
+        if shows_callbacks or loop.stops is not None:
+            loop.stops = loop.stops or CallbackStops(self.config, self._goes_on)
+            loop.stops.begin_step(was_idle=kind == BEGIN or not self.is_busy)
         self.sandbox.begin_step()
         self.take_crash_points()  # Those of a step that was replayed.
         UNCAUGHT.steps += 1
@@ -201,6 +210,14 @@ class Instance(SwappedRun):
             loop.rest()
         if self.config.on_end and (self.is_done or loop.failure):
             sandboxed(None, self.config.on_end, self)
+
+    def _goes_on(self) -> bool:
+        """Return whether the loop, which has just run a callback, runs another at this instant."""
+        loop = self.loop
+        has_failed = loop.failure or loop.uncaught or loop.aborted_by
+        return bool(loop._ready or loop.due) and not (
+            has_failed or loop._stopping or self.main.done()
+        )
 
     def _deliver(self, kind: str, what: Any) -> None:
         loop = self.loop
@@ -274,6 +291,8 @@ class Instance(SwappedRun):
         loop = self.loop
         for turns in range(TURNS_MAX):
             if not loop.has_work or self.main.done() or loop.aborted_by or loop.failure:
+                return
+            if loop.stops is not None and loop.stops.has_ended_step:
                 return
             if (fires and loop.may_fire) or (
                 arrives and loop.may_arrive and not loop.has_fired_timer

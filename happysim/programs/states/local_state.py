@@ -72,6 +72,8 @@ class LocalState:
     tls_ports: frozenset[tuple[str, Port]] = frozenset()
     # See `ThreadScheduler.is_between_lines`.
     is_between_lines: bool = False
+    # Whether the step to it has ended only for properties; see `between_callbacks.py`.
+    is_between_callbacks: bool = False
     # For each failed task that it holds unread: the doubt that applies if it does so forever.
     held: tuple[Note, ...] = ()
     # Those of a program that need not end, unless it waits for the task in `gather` or `wait`.

@@ -63,11 +63,11 @@ def happen(
     instance: Instance, step_input: tuple[Any, ...], scheduler: Scheduler
 ) -> Exception | None:
     """Run the program `instance` on one event, `step_input`; return its exception or None."""
-    kind, what, may_fire, may_arrive, *may_cancel = step_input
+    kind, what, may_fire, may_arrive, *flags = step_input
     loop, keys = instance.loop, instance.keys
     last = loop.expected
     what = keys[what] if kind == DUE else what
-    instance.happen(kind, what, may_fire, may_arrive, scheduler, *may_cancel)
+    instance.happen(kind, what, may_fire, may_arrive, scheduler, *flags)
     if loop.expected > last or len(keys) > len(loop.pending):
         keys = [*keys, *range(last + 1, loop.expected + 1)]
         instance.keys = list(filter(loop.pending.__contains__, keys))

@@ -107,6 +107,8 @@ class TransitionCache:
         # state that got no fingerprint for that reason.
         self.is_single_run = False
         self.unhashed_size = 0
+        # Whether a search takes its steps, and not a simulation.
+        self.is_searched = False
         # Whether code outside a check got a view. It may keep that for longer than the world.
         self.has_outside_views = False
         self._paused = PausedInstances(_LIVE_SMALL_MAX, _LIVE_MAX, self._mark)

@@ -8,6 +8,8 @@ If the second does not, the result is a sample, unless a call has hung.
 Likewise adopted objects get other values of their large draws, and another order of their sets.
 Connected objects get other readings of their clocks. Those are never all, so the result is always a
 sample.
+
+A property that reads a program with an event loop also gets the states between its callbacks.
 """
 
 from __future__ import annotations
@@ -20,8 +22,9 @@ from typing import Any
 
 from happysim.errors import HappysimError
 from happysim.model.adoption.connected_times import FAILS_AFTER_IDLE_HOUR, has_idle_hour
-from happysim.model.note import UNREACHED_WITNESS, Note, NoteKind, as_notes, doubt, sampled
+from happysim.model.note import UNREACHED_WITNESS, Note, NoteKind, as_notes, doubt, info, sampled
 from happysim.model.program_form import (
+    BETWEEN_CALLBACKS,
     CUTS,
     DRAWS,
     FILE_CHANGES,
@@ -39,6 +42,7 @@ from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.programs.endless_runs import Search, endless_run
 from happysim.search.stages.checkpoints import without_checkpoint
 from happysim.search.stages.past_exceptions import exception_in, without_proofs
+from happysim.search.verdict_run import run_of
 from happysim.spec.budget import (
     SECOND,
     Budget,
@@ -47,7 +51,12 @@ from happysim.spec.budget import (
     Reserve,
     follow_up_budget,
 )
-from happysim.spec.finer_scenario import finer_options, finer_options_in, with_finer_steps
+from happysim.spec.finer_scenario import (
+    finer_options,
+    finer_options_in,
+    is_between_callbacks,
+    with_finer_steps,
+)
 from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.missing_proof import MissingProof, Remedy
 from happysim.spec.policy import announcer_of, capabilities
@@ -76,7 +85,12 @@ FIRST_IS_COMPLETE = "first search is complete"
 _FIRST_HAS_ENDED = sampled(
     "the first search is complete, and the second is a sample", detail=FIRST_IS_COMPLETE
 )
+_IS_BETWEEN_CALLBACKS = info(
+    "this state lasts no time, but other tasks can see it; if only idle states count, pass "
+    "between_callbacks=False to program"
+)
 _NAMES = {
+    BETWEEN_CALLBACKS: "states between callbacks",
     PREEMPTIONS: "a preemption",
     INSIDE_LINES: "a preemption inside a line",
     CUTS: "a partial read",
@@ -85,6 +99,7 @@ _NAMES = {
     SET_ORDERS: "other orders of sets",
     TIMES: "other clock readings",
 }
+_OFF = {CUTS: "cuts=0", PREEMPTIONS: "preemptions=0", BETWEEN_CALLBACKS: "between_callbacks=False"}
 _LIMITS = {PREEMPTIONS: "1 preemption", CUTS: "1 partial read"}
 # After a search that has ended and is no proof: the factor on its states, and so many more.
 _GROWTH = 4
@@ -98,7 +113,8 @@ def reserve_for_second_search(scenario: Scenario, budget: Budget | None) -> None
 
     def is_needed(undecided: Sequence[Property]) -> bool:
         tables = scenario.tables
-        return any(map(_is_untried, (*tables.assumptions, *tables.held_fixed, *budget.notes)))
+        notes = (*tables.assumptions, *tables.held_fixed, *budget.notes)
+        return bool(_options_for(undecided, notes))
 
     budget.reserves["second search"] = Reserve(_SHARE / (1 + _SHARE), is_needed)
 
@@ -117,6 +133,8 @@ def with_finer_steps_tried(
     """
     properties = [prop for prop in report.verdicts if _is_open(prop, report[prop])]
     untried = _untried_in(report, properties).union(also)
+    if BETWEEN_CALLBACKS not in untried:
+        report = _without_note_on(BETWEEN_CALLBACKS, report)
     options = [option for option in FINER_OPTIONS if option in untried]
     if not (options and properties) or finer_options(report.scenario):
         return report
@@ -166,10 +184,28 @@ def _fails_after_idle_hour(verdict: Verdict) -> bool:
     return isinstance(verdict, Broken) and has_idle_hour(verdict.schedule or ())
 
 
-def _untried_in(report: Report, properties: Iterable[Property]) -> set[str]:
+def _untried_in(report: Report, properties: Collection[Property]) -> set[str]:
     """Return the options that the search of `report` for `properties` could have used."""
     notes = [*report.notes, *(note for prop in properties for note in report[prop].notes)]
-    return {note.detail.option for note in notes if _is_untried(note)}
+    return _options_for(properties, notes)
+
+
+def _options_for(properties: Iterable[Property], notes: Iterable[Any]) -> set[str]:
+    """Return the options that `notes` call untried, if they can matter to `properties`."""
+    options = {note.detail.option for note in notes if _is_untried(note)}
+    if not any(map(_sees_busy_states, properties)):
+        options.discard(BETWEEN_CALLBACKS)
+    return options
+
+
+def _sees_busy_states(prop: Property) -> bool:
+    """Return whether `prop` is checked in the states in which a program has ready callbacks."""
+    return not (prop.sort in (Sort.QUIESCENT, Sort.NO_RAISE) or prop.sort.is_of_clients)
+
+
+def _without_note_on(option: str, report: Report) -> Report:
+    kept = (note for note in report.held_fixed if getattr(note, "detail", None) != Untried(option))
+    return replace(report, held_fixed=tuple(kept))
 
 
 def _names_of(options: Sequence[str]) -> str:
@@ -268,7 +304,7 @@ class _SecondSearch:
         for prop, copy in self._copies.items():
             verdict = second.verdicts.get(copy, _verdict_on_exceptions(second))
             if isinstance(verdict, Broken) and verdict.schedule is not None:
-                verdicts[prop] = verdict
+                verdicts[prop] = self._explained(verdict)
             elif prop.sort is Sort.REACHABLE:
                 verdicts[prop] = self._verdict_on_goal(verdicts[prop], verdict)
             elif isinstance(verdict, Unknown) and not second.stopped and verdicts[prop].holds:
@@ -289,6 +325,14 @@ class _SecondSearch:
             return _after_hang(report.with_warnings(hangs), second)
         report = report.with_notes(self._doubts_on_verdicts(second))
         return _as_samples(report, unproved, self._missing_proof(second), self._bounds)
+
+    def _explained(self, verdict: Broken) -> Broken:
+        """Return `verdict` with a note, if it ends in a state that the first search never shows."""
+        if BETWEEN_CALLBACKS not in self._options or not _sees_busy_states(verdict.of):
+            return verdict
+        if not is_between_callbacks(run_of(verdict).world):
+            return verdict
+        return replace(verdict, notes=(*verdict.notes, _IS_BETWEEN_CALLBACKS))
 
     def _doubts_on_verdicts(self, second: Report) -> Iterator[OwnNote]:
         for prop, copy in self._copies.items():
@@ -355,9 +399,7 @@ class _SecondSearch:
 
     def _with_doubt(self, problem: str) -> Report:
         note = Note(NoteKind.UNEXPLORED, f"no search could try {self._what}: {problem}")
-        zeros = " and ".join(
-            f"{option}=0" for option in (CUTS, PREEMPTIONS) if option in self._options
-        )
+        zeros = " and ".join(text for option, text in _OFF.items() if option in self._options)
         answer = f"pass {zeros} to program" if zeros else "remove that cause"
         return self._first.with_warnings([doubt(note, answer)])
 

@@ -64,6 +64,8 @@ class ProgramSearch(Control):
         `Transition` takes every step; see `net/connection_numbers.py`.
         """
         super().__init__({each.name: self._cache_of(each, renumbers) for each in configs})
+        for cache in self.caches.values():
+            cache.is_searched = True
         self._world = configs[0]
         self.faults, self.notes = self._world.faults, self._world.notes
         self.first = tuple(

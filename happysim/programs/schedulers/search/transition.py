@@ -343,7 +343,10 @@ class Transition(SearchScheduler):
             if kind == GO_ON and (may_fire or may_arrive):  # One turn, for either reason.
                 may_fire = may_arrive = True
             before, self._opened = self.programs[name], []
-            step = cache.step(before, (kind, what, may_fire, may_arrive, may_cancel), self)
+            step_input: tuple[Any, ...] = kind, what, may_fire, may_arrive, may_cancel
+            if cache.config.between_callbacks:  # No False is added, because traces hash the input.
+                step_input += (True,)
+            step = cache.step(before, step_input, self)
             if step.error is not None:
                 self._after_exception(name, step.error)
                 return
@@ -351,7 +354,7 @@ class Transition(SearchScheduler):
                 return
             self._apply(name, step)
             after = step.after
-            if not after.is_busy:
+            if not after.is_busy or after.is_between_callbacks:
                 return
             if step.is_polling:  # One more event may reach it, whatever the bound on overlaps.
                 self.burst = Burst(True, min(self.burst.overlaps, cache.config.overlaps - 1), True)

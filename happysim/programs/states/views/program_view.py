@@ -8,6 +8,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from happysim.programs.between_callbacks import note_read
 from happysim.programs.net.asgi.server import is_serving
 from happysim.programs.net.tcp_deadlines import has_tcp_deadline
 from happysim.programs.scheduler import UNSCHEDULED
@@ -138,18 +139,28 @@ class ProgramView:
         """The program's return value, or None until it has ended."""
         if not self.is_done:
             return None
-        instance = self._instance()
+        instance = self._running()
         return self._logged("result", read_inside(instance, lambda: instance.main._result))
 
     @property
     def files(self) -> dict[str, bytes]:
         """The contents of the files in the program's `folder`, by relative path."""
+        self._note_read()
         files = [each for each in present(self._local.disk) if each.contents]
         found = {each.name.split("/", 1)[-1]: each.contents[-1] for each in files}
         self._logged("files", found)
         return found
 
+    def _note_read(self) -> None:
+        if self._cache.is_searched:
+            note_read(self._cache.config)
+
     def _instance(self) -> Instance:
+        """Like `_running`, for a read whose result may differ between two callbacks."""
+        self._note_read()
+        return self._running()
+
+    def _running(self) -> Instance:
         """Return a running instance in this state, from which a property can read.
 
         For an ASGI app that is down or still starting, the state after its startup is used.
