@@ -56,6 +56,8 @@ _VERSIONS_MAX = 8
 # one. A cache changes all the time, and must leave versions for other objects.
 _CHANGES_OF_PART_MAX = 4
 _BRIEF_VERSIONS_MAX = 12
+# A part that has only grown, to more items than this, is a cache or a log.
+_GROWN_ITEMS_MAX = 256
 # The items that may be compared for that: about 0.1 s of work, and a few more with each call.
 _FIRST_WORK = 1_000_000
 _WORK_PER_CALL = 32
@@ -90,6 +92,16 @@ class _Part(NamedTuple):
         if self.is_copied:
             return present != self.contents
         return not all(map(is_, present, self.contents))
+
+    def has_only_grown(self) -> bool:
+        """Return whether it has new items, and all that it had. A later version then has those."""
+        present = self.read()
+        has_kept = set(map(id, present)).issuperset(map(id, self.contents))
+        return len(present) > len(self.contents) and has_kept
+
+
+def _size_of(part: _Part) -> int:
+    return 10 + len(part.contents)  # A call takes as long as ten items.
 
 
 class _Version:
@@ -180,7 +192,7 @@ class _Version:
     ) -> None:
         part = _Part(place, read, read(), restore, is_copied or restore is None)
         self.parts.append(part)
-        self.size += 10 + len(part.contents)  # A call takes as long as ten items.
+        self.size += _size_of(part)
 
     def changed(self) -> list[_Part]:
         return [part for part in self.parts if part.has_changed()]
@@ -220,6 +232,8 @@ class SuspectState:
         self._followed_size = 0
         self._changes_of = Counter[_Look]()
         self._brief_versions = 0
+        # The variables that have had a value which is in no version.
+        self._missed: set[Place] = set()
         self._work = _FIRST_WORK
 
     @classmethod
@@ -254,24 +268,36 @@ class SuspectState:
     def may_have_brief_change(self) -> bool:
         """Count a call of a handler. Return whether `note_brief_change` is affordable after it."""
         self._work += _WORK_PER_CALL
-        has_room = self._brief_versions < _BRIEF_VERSIONS_MAX
-        return has_room and 0 < self._followed_size <= self._work
+        return 0 < self._followed_size <= self._work
 
     def note_brief_change(self) -> None:
         """Record the present version if a part of a library has changed, and seldom did before."""
         self._work -= self._followed_size
-        changed = {part.read: part.place for part in self._followed if part.has_changed()}
+        changed = {part.read: part for part in self._followed if part.has_changed()}
         if not changed:
             return
-        self._changed.update(changed.values())
+        self._changed.update(part.place for part in changed.values())
         self._changes_of.update(changed.keys())
-        self._followed = [
-            part._replace(contents=part.read()) if part.read in changed else part
-            for part in self._followed
-            if self._changes_of[part.read] < _CHANGES_OF_PART_MAX
-        ]
-        self._brief_versions += 1
-        self._later.append(self._present())
+        is_new = any(self._changes_of[read] <= _CHANGES_OF_PART_MAX for read in changed)
+        if is_new and self._brief_versions < _BRIEF_VERSIONS_MAX:
+            self._brief_versions += 1
+            self._later.append(self._present())
+        else:
+            overwritten = (part for part in changed.values() if not part.has_only_grown())
+            self._missed.update(part.place for part in overwritten)
+        self._followed = list(self._still_followed(changed.keys()))
+        self._followed_size = sum(map(_size_of, self._followed))
+
+    def _still_followed(self, changed: Collection[_Look]) -> Iterator[_Part]:
+        """Yield the parts that are worth comparing, with new contents for those in `changed`."""
+        for part in self._followed:
+            if part.read not in changed:
+                yield part
+                continue
+            contents = part.read()
+            is_grown = len(contents) > _GROWN_ITEMS_MAX and part.has_only_grown()
+            if not (is_grown or part.place in self._missed):
+                yield part._replace(contents=contents)
 
     def note_version(self) -> None:
         """Record the present version, if it is new and that takes little time."""
@@ -302,7 +328,7 @@ class SuspectState:
         if older_threads(self._ownership):  # Their writes would be lost.
             return []
         changed = self.changed_places()
-        untried: set[Place] = set()
+        untried = set(self._missed)
         with self._kept() as last:
             for version in (last, self._first, *self._later):
                 if not version.is_complete:

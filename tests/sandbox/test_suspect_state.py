@@ -371,6 +371,23 @@ def test_a_late_and_brief_change_of_an_object_of_a_library_is_an_error(library, 
         check_with(write, lambda: breaker.failures < 2, steps=40)
 
 
+def test_a_brief_value_of_an_object_that_changes_often_leaves_no_proof(library):
+    breaker = library.Breaker()
+
+    def write(step):
+        breaker.failures = 2 if step == 33 else step % 2
+
+    assert check_with(write, lambda: breaker.failures < 2, steps=40).is_sampled
+
+
+def test_a_brief_value_in_a_table_that_has_grown_is_an_error(library):
+    def write(step):
+        library.OWNERS[step % 8] = step == 33
+
+    with pytest.raises(DeterminismError, match="probably in the global `OWNERS`"):
+        check_with(write, lambda: not any(library.OWNERS.values()), steps=48)
+
+
 @pytest.mark.parametrize("size", [0, 5000])
 @pytest.mark.parametrize("equal", [True, 1.0])
 def test_a_brief_change_to_an_equal_number_of_another_class_is_an_error(size, equal):
