@@ -9,9 +9,10 @@ one at import, in a property, or by C code such as `dict.fromkeys`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from itertools import islice
 from types import FrameType
+from typing import Any
 
 from happysim.model.adoption.set_orders import ELEMENTS_MAX, Order, ignores_order, order_of
 from happysim.model.program_form import SET_ORDERS
@@ -19,16 +20,25 @@ from happysim.programs.config import ProgramConfig
 from happysim.programs.fidelity.system import SET_ORDER
 from happysim.programs.frames import is_aside, place
 from happysim.programs.heap.isolated_modules import is_own
+from happysim.sandbox.cpython import locals_of
+from happysim.sandbox.ownership import Ownership, package_of
+from happysim.sandbox.set_reads import FROZENSET_ITER, SET_ITER
 
 # These iterate over a set for their caller.
 _HELPER_MODULES = frozenset({"_weakrefset", "collections", "heapq", "happysim.content.stable_set"})
-# The other loops of a framework are taken to be over its own sets. These are over the user's.
+# A framework's other loops are over its own sets, unless it has just got the set as an argument.
 _SERIALIZERS = {
     "fastapi.encoders": ("jsonable_encoder",),
     "pydantic.main": ("model_dump", "model_dump_json"),
     "pydantic.type_adapter": ("dump_python", "dump_json"),
 }
 _EXECUTORS = "concurrent.futures._base"
+# These wait for, copy or log all elements of their argument alike.
+_ORDERLESS_PACKAGES = frozenset({"asyncio", "concurrent", "copy", "dataclasses", "logging"})
+# So many of the objects in the arguments of a call are searched for a set.
+_ARGUMENTS_MAX = 256
+# Unique among live objects, like `id`, but it calls no audit hook.
+_address = object.__hash__
 
 
 def observe(config: ProgramConfig, elements: Iterable[object], caller: FrameType) -> None:
@@ -37,12 +47,39 @@ def observe(config: ProgramConfig, elements: Iterable[object], caller: FrameType
         caller = caller.f_back
     if _is_of_engine(caller) or SET_ORDERS not in config.left_out:
         return
+    first = list(islice(elements, ELEMENTS_MAX))
+    reader: FrameType | None = caller
     if not (is_own(config.ownership, caller) or _is_serializer(caller)):
-        return
-    if order_of(islice(elements, ELEMENTS_MAX)) is Order.FIXED or is_aside():
+        reader = _giver_of(first, caller, config.ownership)
+    if reader is None or order_of(first) is Order.FIXED or is_aside():
         return
     if not ignores_order(caller):
-        config.notes.gaps.add(SET_ORDER.note(place(caller)))
+        config.notes.gaps.add(SET_ORDER.note(place(reader)))
+
+
+def _giver_of(elements: list[object], frame: FrameType, ownership: Ownership) -> FrameType | None:
+    """Return the program's frame, if it has passed a set of `elements` to the code in `frame`."""
+    while (caller := frame.f_back) is not None and not is_own(ownership, caller):
+        frame = caller
+    if caller is None or _is_of_engine(frame) or package_of(frame) in _ORDERLESS_PACKAGES:
+        return None
+    addresses = set(map(_address, elements))
+    # Not only the parameters, because the function may have assigned to those.
+    variables = list(locals_of(frame).values())
+    given = (set(map(_address, items)) for items in _sets_in(variables))
+    return caller if any(map(addresses.issubset, given)) else None
+
+
+def _sets_in(values: list[Any]) -> Iterator[Iterator[object]]:
+    """Yield the elements of each set among `values`, or in their built-in containers."""
+    for value in islice(values, _ARGUMENTS_MAX):
+        kind = type(value)
+        if issubclass(kind, set):
+            yield SET_ITER(value)
+        elif issubclass(kind, frozenset):
+            yield FROZENSET_ITER(value)
+        elif kind in (dict, list, tuple):
+            values += islice(value.values() if kind is dict else value, _ARGUMENTS_MAX)
 
 
 def _is_helper(frame: FrameType) -> bool:

@@ -1,11 +1,14 @@
 """A program that sees the order of a set has no proof, and keeps this process's order."""
 
 import asyncio
+import copy
 import itertools
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from urllib.parse import urlencode
 from weakref import WeakSet
 
+import httpx
 import pytest
 
 from happysim import (
@@ -278,3 +281,38 @@ def test_a_set_that_a_framework_serializes_leaves_no_proof(way, kind):
 
     report, prop = report_on(main)
     assert is_passing_sample(report, prop) if kind is set else report[prop].holds
+
+
+async def sends(tags):
+    transport = httpx.MockTransport(lambda _: httpx.Response(200))
+    async with httpx.AsyncClient(transport=transport) as client:
+        return await client.post("http://shop/", data={"tag": "any"}, headers=tags)
+
+
+async def as_awaitable(function, *arguments):
+    return function(*arguments)
+
+
+GIVEN = {
+    "constructor": lambda pairs: as_awaitable(httpx.Headers, pairs),
+    "coroutine": sends,
+    "standard library": lambda pairs: as_awaitable(urlencode, {"tag": pairs}, True),
+}
+
+
+@pytest.mark.parametrize("way", GIVEN)
+@pytest.mark.parametrize("kind", [set, sorted])
+def test_a_set_that_is_passed_to_a_framework_leaves_no_proof(way, kind):
+    async def main():
+        await GIVEN[way](kind([("tag", "ann"), ("tag", "bob")]))
+
+    report, prop = report_on(main)
+    assert is_passing_sample(report, prop) if kind is set else report[prop].holds
+
+
+def test_a_copy_of_a_set_keeps_the_proof():
+    async def main():
+        assert copy.deepcopy({"names": names()}) == {"names": names()}
+
+    report, prop = report_on(main)
+    assert report[prop].holds
