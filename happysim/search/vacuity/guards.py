@@ -126,11 +126,34 @@ class Guards:
                 return self._in_helpers(call, Guards.of_checks)
             case ast.Return(ast.expr() as test) | ast.Assert(test):
                 return self._of_test(test)
-            case ast.If(test, body, []):
+        return self._of_compound(statement)
+
+    def _of_compound(self, statement: ast.stmt) -> Triggers:
+        match statement:
+            case ast.If(test, body, []) | ast.While(test, body, []):
                 return self._of_if(test, body)
+            case ast.If(test, body, orelse):
+                return self._of_if_else(test, body, orelse)
             case ast.For(target, items, body, []):
                 return self._of_for(target, items, body)
+            case ast.Try(body, handlers, orelse, []) if not any(map(shapes.catches_all, handlers)):
+                if all(self._passes(handler.body) for handler in handlers):
+                    return self._of_block([*body, *orelse])
         return None
+
+    def _passes(self, block: Sequence[ast.stmt]) -> bool:
+        """Return whether `block` checks nothing."""
+        before_end = block[:-1] if isinstance(block[-1], ast.Continue | ast.Break) else block
+        return self._of_block(before_end) == []
+
+    def _of_if_else(self, test: ast.expr, body: list[ast.stmt], orelse: list[ast.stmt]) -> Triggers:
+        second = [] if self._passes(orelse) else self._of_block(orelse)
+        if not self._passes(body):
+            first = self._of_if(test, body)
+            return None if first is None or second is None else [*first, *second]
+        if self._is_down(test) or not self._has_check(orelse):
+            return second
+        return self._unless_denied(self._guard(test, "false"), test, orelse) or second
 
     def _of_for(self, target: ast.expr, items: ast.expr, body: list[ast.stmt]) -> Triggers:
         inner = self._of_block(body)

@@ -9,6 +9,7 @@ from functools import cached_property
 from types import FunctionType
 
 from happysim.sandbox.reachable_code import ReachableCode
+from happysim.search.vacuity.matches import without_matches
 from happysim.search.vacuity.shapes import fills, nodes_in
 from happysim.search.vacuity.sources import definition_of, is_users, value_of
 
@@ -25,7 +26,9 @@ def body_of(function: object) -> list[ast.stmt] | None:
     definition = definition_of(function.__code__, function.__code__.co_filename)
     if definition is None:
         return None
-    return definition.body if isinstance(definition.body, list) else [ast.Return(definition.body)]
+    if isinstance(definition, ast.Lambda):
+        return [ast.Return(definition.body)]
+    return without_matches(definition)
 
 
 class Methods:

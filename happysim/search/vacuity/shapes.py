@@ -125,6 +125,11 @@ def _is_failure(statement: ast.stmt) -> bool:
     return False
 
 
+def catches_all(handler: ast.ExceptHandler) -> bool:
+    """Return whether `handler` would also catch the exception by which a trigger is reported."""
+    return handler.type is None or "BaseException" in ast.unparse(handler.type)
+
+
 def has_flag(call: ast.expr) -> bool:
     """Return whether `call` passes `True` or `False`, by which it may always fail."""
     if not isinstance(call, ast.Call):

@@ -235,8 +235,59 @@ def with_element(world):
             assert node.term == 2
 
 
+def in_else(world):
+    for node in world.nodes(Server):
+        if node.role != "leader":
+            continue
+        else:
+            assert node.log
+
+
+def with_elif(world):
+    for node in world.nodes(Server):
+        if node.role == "leader":
+            assert node.log
+        elif node.role == "observer":
+            assert not node.log
+        else:
+            pass
+
+
+def in_match(world):
+    for node in world.nodes(Server):
+        match node.role:
+            case "leader":
+                assert node.log
+            case "follower" | "candidate":
+                pass
+            case _:
+                return True
+    return True
+
+
+def in_try(world):
+    for node in world.nodes(Server):
+        try:
+            if node.role == "leader":
+                assert node.log[0] == 1
+        except IndexError:
+            continue
+
+
+def in_while(world):
+    node = world["a"]
+    while node.role == "leader":
+        assert node.log
+        break
+
+
 ROLE = "`node.role == 'leader'` was never true"
 LACKS = {
+    in_else: "`node.role != 'leader'` was never false",
+    with_elif: ROLE,
+    in_match: ROLE,
+    in_try: ROLE,
+    in_while: ROLE,
     with_function: "`is_leader(node)` was never true",
     with_method: "`not node.leads()` was never false",
     with_conjunction: "`is_leader(node)` was never true",
@@ -620,3 +671,48 @@ def test_a_check_in_a_method_of_a_monitor_counts():
             return node.term
 
     assert check(checks_in_method).holds
+
+
+def checks_in_else(world):
+    for node in world.nodes(Server):
+        if node.role == "leader":
+            assert node.log
+        else:
+            assert not node.log
+
+
+def checks_in_last_case(world):
+    for node in world.nodes(Server):
+        match node.role:
+            case "leader":
+                assert node.log
+            case _:
+                assert not node.log
+
+
+def fails_in_else(world):
+    for node in world.nodes(Server):
+        match node.role:
+            case "follower" | "candidate":
+                pass
+            case _:
+                return "an unknown role"
+    return True
+
+
+def fails_in_handler(world):
+    for node in world.nodes(Server):
+        try:
+            rank = {"follower": 0, "candidate": 1, "leader": 2}[node.role]
+            if node.role == "leader":
+                assert rank == 2
+        except KeyError:
+            return False
+    return True
+
+
+@pytest.mark.parametrize(
+    "function", [checks_in_else, checks_in_last_case, fails_in_else, fails_in_handler]
+)
+def test_a_branch_that_checks_or_forbids_something_is_not_vacuous(function):
+    assert check(always(pair)(function)).holds
