@@ -56,6 +56,9 @@ class Loss(NamedTuple):
         return f"state:{self.name}"
 
 
+_THREADS = Loss("threads", "join them in the test")
+
+
 def loss_of_fixture(name: str) -> Loss:
     """Return the loss of a change to the wider fixture `name`, which each run sets up."""
     return Loss(name, "give that fixture the scope of a function")
@@ -70,8 +73,6 @@ class LeftBehind:
         obstacle: Why the test must not have a real run, or "".
         elapsed_us: The virtual time of its last run, or of those of all its examples.
         uses_time: Whether a run has read a clock or set a timer, so that real time may fail it.
-        reads_clock: Whether a run has read a clock.
-        timing_place: Where real time alone is known to fail the test, or "".
         leaves_threads: Whether a run has ended before one of its threads.
         unchanged: The wider fixtures of each run that the test is known to leave as they were.
     """
@@ -92,8 +93,6 @@ class LeftBehind:
         self.obstacle = ""
         self.elapsed_us = 0.0
         self.uses_time = False
-        self.reads_clock = False
-        self.timing_place = ""
         self.leaves_threads = False
         self.unchanged: list[str] = []
 
@@ -101,7 +100,6 @@ class LeftBehind:
         """Add the changes of `run`, which has just ended and is swapped in."""
         isolation = self._isolation = run.isolation
         self.uses_time |= run.loop.has_set_timer or run.loop.clock.is_read
-        self.reads_clock |= run.loop.clock.is_read
         self.leaves_threads |= has_threads(run)
         patches = run.sandbox.patches.in_effect()
         undone = [*self._undone_by_teardown(patches), *_idle_workers(run)]
@@ -246,7 +244,11 @@ class LeftBehind:
             return list(dict.fromkeys(self._of_objects(self._locals)))
         found = {*self._of_objects(self._objects | self._locals), *map(Loss, self._names)}
         changed = (name for name, _ in self._of_each_run() if name not in self.unchanged)
-        return sorted(found.union(map(loss_of_fixture, changed)))
+        losses = sorted(found.union(map(loss_of_fixture, changed)))
+        # A thread that has changed nothing so far may yet do so for a later test.
+        if self.leaves_threads and not (losses or self.obstacle):
+            return [_THREADS]
+        return losses
 
     @property
     def loses_locals(self) -> bool:

@@ -7,6 +7,7 @@ which of them would miss a change.
 from __future__ import annotations
 
 import math
+import traceback
 from asyncio import CancelledError
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -25,7 +26,6 @@ from happysim.front.plugin.every_order.async_fixtures import evict_placeholders
 from happysim.front.plugin.every_order.lost_effects import Loss
 from happysim.front.plugin.every_order.real_deadline import interrupted_after
 from happysim.front.plugin.every_order.real_guard import Guard, Stopped
-from happysim.front.plugin.every_order.stock_asyncio import place_of
 from happysim.front.plugin.keys import MARK
 
 # The packages whose hooks run no async test that has not asked for that.
@@ -53,11 +53,7 @@ def has_plain_run(item: pytest.Function) -> bool:
 class RealRun:
     """The real run of `item`, which its `losses` make necessary. `options` are those of its mark.
 
-    `is_judged` says whether a failure of that run fails the test. One at the `timing_place`
-    never does.
-
-    Attributes:
-        has_failed: Whether it has failed, if it is not judged.
+    `is_judged` says whether a failure of that run fails the test. Otherwise it only stops the run.
     """
 
     def __init__(
@@ -66,7 +62,6 @@ class RealRun:
         losses: list[Loss],
         options: dict[str, Any],
         is_judged: bool,
-        timing_place: str,
     ) -> None:
         words = ", ".join(f'"{loss.word}"' for loss in losses)
         self._item = item
@@ -74,9 +69,7 @@ class RealRun:
         self._advice = f"pass {self._option} to {MARK} to skip that run, and lose those changes"
         self._guard = Guard(item, options.get("allows") or ())
         self._seconds = options.get("seconds") or _SECONDS
-        self._timing_place = timing_place
         self._is_judged = is_judged
-        self.has_failed = False
 
     def run(self) -> str:
         """Set up the fixtures that the test has deferred, and call it. pytest tears them down.
@@ -91,7 +84,7 @@ class RealRun:
             type(item).runtest(item)
             # pytest collects the exceptions of a unittest class.
             if (errors := vars(item).get("_excinfo")) and self._hides(self._is_judged):
-                self.has_failed = True
+                self._stop_for(errors[0].value)
                 errors.clear()
         return self._guard.stopped
 
@@ -110,13 +103,16 @@ class RealRun:
             is_failure = isinstance(error, _FAILURES) and not isinstance(
                 error, pytest.exit.Exception
             )
-            is_of_timing = place_of(error, self._item.path) == self._timing_place
-            if not (is_failure and (is_of_timing or self._hides(is_judged))):
+            if not (is_failure and self._hides(is_judged)):
                 error.add_note(
                     f"in the test's real run, which is like plain pytest; {self._advice}"
                 )
                 raise
-            self.has_failed = True
+            self._stop_for(error)
+
+    def _stop_for(self, error: BaseException) -> None:
+        summary = traceback.format_exception_only(error)[0].partition("\n")[0]
+        self._guard.stopped = self._guard.stopped or f"it fails in real time, with {summary}"
 
     @contextmanager
     def _guarding_teardowns(self) -> Iterator[None]:

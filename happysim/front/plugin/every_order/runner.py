@@ -53,7 +53,7 @@ from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.policy_options import policy_text
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.rows import doubt_lines
-from happysim.model.note import Note, answered, assumption, doubt, unexplored
+from happysim.model.note import Note, answered, doubt, unexplored
 from happysim.programs.errors import ProgramError
 from happysim.programs.shims.captures import listen, storing_handlers, text_streams
 from happysim.search.stages.option_notes import ignored
@@ -65,10 +65,6 @@ _SHARE_OF_EXAMPLE = 10
 # It imports Hypothesis, which is slow.
 _OF_HYPOTHESIS = "happysim.front.plugin.every_order.hypothesis_example"
 _EXAMPLES_LEFT = Result(Extent.SAMPLED, "the time ran out before its last example")
-_FAILS_IN_REAL_TIME = assumption(
-    "the test has failed in its real run, but only virtual time counts",
-    "a failure in real time was ignored",
-)
 
 
 def check_test(item: pytest.Function) -> None:
@@ -172,13 +168,14 @@ def _leave_effects(test: CheckedTest, hidden: list[str]) -> list[Note]:
     notes = [answered(_doubt_of(loss, left.obstacle), allows) for loss in losses]
     if any(note.waiver for note in notes) and not left.obstacle:
         # The search has not seen the state of those fixtures, or what other examples leave.
+        # Otherwise the test may be written for virtual time, so a failure is only a doubt.
         is_judged = bool(hidden) or _has_examples(test.item) or not left.uses_time
-        real = RealRun(test.item, losses, test.options, is_judged, left.timing_place)
+        real = RealRun(test.item, losses, test.options, is_judged)
         with _without_deadline(test.item):
             reason = real.run()
         if reason:
             return [answered(_doubt_of(loss, reason), allows) for loss in losses]
-        return [_FAILS_IN_REAL_TIME] if real.has_failed else []
+        return []
     if not _has_examples(test.item):  # Hypothesis restores the generator.
         left.keep_seed()
     return notes

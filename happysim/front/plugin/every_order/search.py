@@ -21,7 +21,7 @@ from happysim.front.plugin.every_order.inside_runs import ENDED, REJECTED, RETUR
 from happysim.front.plugin.every_order.last_run import LastRun, watching
 from happysim.front.plugin.every_order.lost_effects import LeftBehind
 from happysim.front.plugin.every_order.schedules import always_fails, has_one_schedule
-from happysim.front.plugin.every_order.stock_asyncio import failure_on_stock, passes_on_stock
+from happysim.front.plugin.every_order.stock_asyncio import passes_on_stock
 from happysim.front.plugin.every_order.summary import Extent, Result, record
 from happysim.front.plugin.every_order.traces import Traces
 from happysim.front.plugin.keys import FAILURE, MARK
@@ -176,18 +176,7 @@ class Search:
                     self._run_last(result.extent if keeps_effects else None)
         if isinstance(verdict, Broken):
             self._fail(replace(verdict, notes=()), None)
-        if keeps_effects and result.extent is not Extent.UNKNOWN:
-            self._find_timing_place()
         return result
-
-    def _find_timing_place(self) -> None:
-        """Find out where real time alone fails the test, with the fixtures that the search saw.
-
-        Its real run has older fixtures, so a failure there could have either cause.
-        """
-        left = self.test.left_behind
-        if self.test.has_real_fixtures and left.reads_clock and not left.obstacle:
-            left.timing_place = failure_on_stock(self.main, self.item.path)
 
     def _result_of(self, verdict: Verdict, report: Report) -> Result:
         """Return the result of a search without a failure. Or skip, fail or stop, if it has to."""

@@ -17,14 +17,11 @@ import signal
 import sys
 import threading
 import time
-import traceback
 import warnings
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Any, NoReturn
-
-import pytest
 
 from happysim.front.plugin.every_order.inside_runs import ENDED, ON_STOCK
 from happysim.front.plugin.every_order.outside_effects import OwnResources
@@ -34,7 +31,7 @@ from happysim.sandbox.sqlite_guard import AUDITORS
 # A test that passes by chance seldom does so in each of these runs.
 _RUNS = 3
 _SECONDS = 5
-_PASSED = "passed"
+_PASSED = b"passed"
 
 
 def passes_on_stock(main: Callable[[], Any], folder: Path | None) -> bool:
@@ -42,26 +39,12 @@ def passes_on_stock(main: Callable[[], Any], folder: Path | None) -> bool:
 
     It may write below `folder`.
     """
-    return all(_outcome_of(main, folder, None) == _PASSED for _ in range(_RUNS))
+    return all(_passes_once(main, folder) for _ in range(_RUNS))
 
 
-def failure_on_stock(main: Callable[[], Any], file: Path) -> str:
-    """Return the `place_of` the exception of the test `main` on real asyncio, or "" if none."""
-    outcome = _outcome_of(main, None, file)
-    return "" if outcome == _PASSED else outcome
-
-
-def place_of(error: BaseException, file: Path | None) -> str:
-    """Return the class of `error`, and the lines of `file` in its traceback."""
-    steps = traceback.walk_tb(error.__traceback__)
-    lines = [line for frame, line in steps if frame.f_code.co_filename == str(file)]
-    return f"{type(error).__name__} {lines}"
-
-
-def _outcome_of(main: Callable[[], Any], folder: Path | None, file: Path | None) -> str:
-    """Run `main` once. Return `_PASSED`, the place of its exception in `file`, or ""."""
+def _passes_once(main: Callable[[], Any], folder: Path | None) -> bool:
     if not hasattr(os, "fork"):
-        return ""
+        return False
     reader, writer = os.pipe()
     # Unlike a worker, this child is forked beside other threads too, as under xdist, because a
     # test's fixtures cannot be sent. If it hangs or crashes, the test counts as not passing.
@@ -70,15 +53,13 @@ def _outcome_of(main: Callable[[], Any], folder: Path | None, file: Path | None)
     if not child:
         try:
             if _run(main, folder):
-                os.write(writer, _PASSED.encode())
-        except (Exception, pytest.fail.Exception) as error:
-            os.write(writer, place_of(error, file).encode())
+                os.write(writer, _PASSED)
         finally:
             _exit_child()
     os.close(writer)
     try:
         is_ready = select.select([reader], [], [], _SECONDS)[0]
-        return os.read(reader, select.PIPE_BUF).decode() if is_ready else ""
+        return bool(is_ready) and os.read(reader, len(_PASSED)) == _PASSED
     finally:
         os.close(reader)
         os.kill(child, signal.SIGKILL)

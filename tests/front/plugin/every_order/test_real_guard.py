@@ -1,4 +1,4 @@
-"""A real run has no effect outside its test, and real time fails no test of virtual time."""
+"""A real run has no effect outside its test, and its failure is never a pass."""
 
 from __future__ import annotations
 
@@ -244,22 +244,6 @@ async def test_stores_a_time():
 def test_that_time_is_past():
     assert USERS.pop() <= time.time()
 
-@pytest.fixture
-async def slow_teardown():
-    yield
-    await sleep_exactly(0.01)
-
-@marked
-async def test_fails_in_real_time(slow_teardown):
-    need_a_real_run()
-    await sleep_exactly(0.01)
-
-class TestCase(unittest.IsolatedAsyncioTestCase):
-    @marked
-    async def test_case_fails_in_real_time(self):
-        need_a_real_run()
-        await sleep_exactly(0.01)
-
 @marked
 @pytest.mark.filterwarnings("ignore:It looks like `register_random`")
 @settings(few, deadline=1)
@@ -336,25 +320,11 @@ def test_has_each_line_once():
     assert OUT.getvalue().split() == ["kept", "real", "read", "wider"]
 """
 
-BESIDE_A_REAL_FIXTURE = """
-@pytest.fixture(scope="module")
-async def rows():
-    return []
-
-@marked
-@pytest.mark.parametrize("number", [1, 2])
-async def test_is_exact(rows, number):
-    rows.append(number)
-    began = time.monotonic()
-    await asyncio.sleep(0.01)
-    assert time.monotonic() - began < 1 and not is_real()
-"""
 CORRECT = {
     "harmless": HARMLESS,
     "virtual time": VIRTUAL_TIME,
     "log handler": LOG_HANDLER,
     "log streams": LOG_STREAMS,
-    "beside a real fixture": BESIDE_A_REAL_FIXTURE,
 }
 
 
@@ -362,6 +332,44 @@ CORRECT = {
 def test_a_correct_session_passes(pytester, data, table):
     outcomes, texts = run(pytester, START + table, "")
     assert set(outcomes.values()) == {"passed"}, "\n\n".join(texts.values())
+
+
+ONLY_IN_VIRTUAL_TIME = """
+async def sleep_exactly():
+    await asyncio.sleep(0.01)
+    assert not is_real(), "late"
+
+@pytest.fixture
+async def slow_teardown():
+    yield
+    await sleep_exactly()
+
+@marked
+async def test_body():
+    need_a_real_run()
+    await sleep_exactly()
+
+@marked
+async def test_teardown(slow_teardown):
+    need_a_real_run()
+
+class TestCase(unittest.IsolatedAsyncioTestCase):
+    @marked
+    async def test_case(self):
+        need_a_real_run()
+        await sleep_exactly()
+"""
+
+
+def test_a_failure_in_real_time_is_no_pass_until_its_line_skips_the_real_run(pytester):
+    _, texts = run(pytester, START + ONLY_IN_VIRTUAL_TIME, "")
+    assert texts.keys() == {"test_body", "test_teardown", "test_case[asyncio]"}
+    for text in texts.values():
+        assert "it fails in real time, with AssertionError: late" in " ".join(text.split())
+        assert 'allows=["state:USERS"]' in text
+    answered = START.replace("budget=0.1", 'budget=0.1, allows=["state:USERS"]')
+    _, texts = run(pytester, answered + ONLY_IN_VIRTUAL_TIME, "")
+    assert not texts
 
 
 ACCUMULATES = """
@@ -400,3 +408,28 @@ def test_sees_its_change():
 def test_a_thread_may_make_its_first_change_after_the_test(pytester, kind):
     _, texts = run(pytester, START + LATE_THREAD.replace("KIND", kind), "")
     assert not texts
+
+
+WAITING_THREAD = """
+ORDERS = {"is_open": False}
+
+def steal():
+    while not ORDERS["is_open"]:
+        time.sleep(0.01)
+    USERS.clear()
+
+@marked
+def test_starts():
+    threading.Thread(target=steal, name="thief", daemon=True).start()
+
+def test_is_disturbed():
+    USERS.append("ann")
+    ORDERS["is_open"] = True
+    [thread.join() for thread in threading.enumerate() if thread.name == "thief"]
+    assert USERS
+"""
+
+
+def test_a_thread_that_waits_for_a_later_test_disturbs_it_as_in_plain_pytest(pytester):
+    outcomes, _ = run(pytester, START + WAITING_THREAD, "")
+    assert outcomes == {"test_starts": "passed", "test_is_disturbed": "failed"}
