@@ -4,11 +4,13 @@ import asyncio
 import heapq
 import itertools
 import json
+import operator
 import sys
 import threading
 from collections import Counter, UserList, deque
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import pytest
@@ -88,7 +90,20 @@ def unpacked(words):
     return [first, *rest]
 
 
+def through_an_alias(words):
+    listed = []
+    add_all = listed.extend
+    add_all(words)
+    return listed
+
+
+BY_LENGTH = partial(sorted, key=len)
 READS = {
+    "partial": lambda words: BY_LENGTH(words),  # noqa: PLW0108
+    "own partial": lambda words: partial(sorted, key=len)(words),  # noqa: PLW0108
+    "keywords": lambda words: sorted(words, **{"key": len}),  # noqa: PIE804
+    "alias of extend": through_an_alias,
+    "iadd": lambda words: operator.iadd([], words),
     "loop": looped,
     "pop": popped,
     "extend": extended,
@@ -304,10 +319,10 @@ def test_a_check_may_end_while_another_thread_begins_a_function(monkeypatch):
     reads._tool = shim_tool()
     find_reads = direct_set_reads._possible_reads
 
-    def end_meanwhile(found):
+    def end_meanwhile(found, has_alias):
         if found is code:
             reads.stop()
-        return find_reads(found)
+        return find_reads(found, has_alias)
 
     PATCHES.release(is_between_tests=False)
     monkeypatch.setattr(direct_set_reads, "_possible_reads", end_meanwhile)
