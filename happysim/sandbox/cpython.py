@@ -42,6 +42,7 @@ ATOMS = FIELD_ATOMS | {complex, types.EllipsisType}
 # Py_TPFLAGS_HEAPTYPE and Py_TPFLAGS_BASETYPE, which every `class` statement sets.
 _CLASS_STATEMENT = 1 << 9 | 1 << 10
 _IMMUTABLE_TYPE = 1 << 8
+_HAVE_VECTORCALL = 1 << 11
 # The byte offset of `tp_flags` in a type object.
 _FLAGS_OFFSET = 21 * ctypes.sizeof(ctypes.c_void_p)
 # A class stays immutable for this many changes; see `_allow_many_changes`.
@@ -429,6 +430,7 @@ class PythonSlots:
                 continue
             self._slots.append((slot, slot.value, _slot_of(model, number)))
             if name == "__init__":  # The fast path for calls of the class skips it.
+                _clear_vectorcall_of_aliases()
                 fast_path = _word_of(kind, _SLOTS["vectorcall"][0])
                 self._slots.append((fast_path, fast_path.value, None))
 
@@ -521,7 +523,18 @@ def _clear_vectorcall(kind: type) -> None:
     word, number = _SLOTS["vectorcall"]
     slot = _word_of(kind, word)
     if slot.value == _slot_of(kind, number):
+        _clear_vectorcall_of_aliases()
         slot.value = None
+
+
+def _clear_vectorcall_of_aliases() -> None:
+    """Let aliases such as `list[str]` look up how to call their class, instead of assuming it.
+
+    In Python 3.13.0, calling an older alias would otherwise crash once that fast path is gone.
+    """
+    flags = ctypes.c_ulong.from_address(_id(types.GenericAlias) + _FLAGS_OFFSET)
+    if flags.value == types.GenericAlias.__flags__:
+        flags.value &= ~_HAVE_VECTORCALL
 
 
 # The offsets of some slots in a type, in words, and their numbers in `PyType_GetSlot`.
