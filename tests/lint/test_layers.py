@@ -125,7 +125,7 @@ ORDERS = {
         "compiled_writes config errors fidelity frames packets pending_event",
         "scheduler uncaught dropped_coroutines",
         "heap internal_errors server_engine tasks",
-        "caught_assertions clock driver_outside_program",
+        "between_callbacks caught_assertions clock driver_outside_program",
         "threads timers",
         "additional_loop",
         "loop",
