@@ -240,10 +240,9 @@ CHANGES = {
         "store raised IndexError: list index out of range (orders.py, line 16, in put)",
     ),
     "the last handler raises": (
-        "self.values.append(request.value)", "self.values.append(2 // (request.value - 1))", True,
+        "self.values.append(request.value)", "self.values += {2: [2], 3: [1]}[request.value]", True,
         "a.trace, line 15: the run now ends after `deliver c1 -> store Put(value=1)`: Store.put on "
-        "store raised ZeroDivisionError: integer division or modulo by zero (orders.py, line 16, "
-        "in put)",
+        "store raised KeyError: 1 (orders.py, line 16, in put)",
     ),
     "the property is stricter": (
         "values == sorted(values) or", "len(values) < 1 or", True,

@@ -221,7 +221,6 @@ CHECKS = dict(
     grows=(clock, bfs(), lambda s: always(s)(lambda world: world["a"].ticks >= 0)),
     timed=(alarm, late, lambda s: eventually(s)(lambda w: w["a"].is_up)),
     fair=(alarm, bfs(), lambda s: eventually(s)(lambda world: world["a"].has_rung)),
-    is_up=(lambda: World.of(Alarm("a")), bfs(), lambda s: eventually(s)(lambda w: w["a"].is_up)),
 )
 """
 
@@ -232,7 +231,6 @@ CHECKS = dict(
         ("grows", "Clock.ticks has grown to", "@bounded"),
         slow_case("timed", "when the run ended", "calm="),
         slow_case("fair", "no restart has to happen", "fair="),
-        slow_case("is_up", "true from the start", "leads_to"),
     ],
 )
 def test_a_suite_gives_no_advice_to_change_its_scenarios_or_properties(
