@@ -51,7 +51,7 @@ from happysim.sandbox.current_handler import CurrentHandler, raiser_of, running_
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.poll_listeners import call_innermost, listeners_of_thread
-from happysim.sandbox.uninterrupted import is_uninterrupted
+from happysim.sandbox.uninterrupted import is_uninterrupted, switches_context
 
 # In seconds: the polling interval, and the duration after which a call counts as hanging.
 _POLL_SECONDS = 0.2
@@ -170,6 +170,7 @@ class Watchdog:
         self._over_since, self._grace_seconds = math.inf, math.inf
         self._place: Callable[[], str] = str
         self._is_interruptible = False
+        self._has_skipped = False
         self._budget_mib, self._spare_min = math.inf, 0.0
         # The memory that was left at the last poll, and when it ran out. Both may be negative.
         self._room_mib = math.inf
@@ -228,7 +229,9 @@ class Watchdog:
 
     def poll(self, frame: FrameType | None) -> bool:
         """Poll the budgets, and return whether the code running in `frame` must be interrupted."""
-        if PROMPT.is_open or is_uninterrupted(frame):
+        # Never twice in a row, because an `__exit__` may block.
+        self._has_skipped = not self._has_skipped and switches_context(frame)
+        if PROMPT.is_open or self._has_skipped or is_uninterrupted(frame):
             return False
         call_innermost(self._listeners)
         try:
