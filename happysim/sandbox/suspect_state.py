@@ -56,7 +56,7 @@ _VERSIONS_MAX = 8
 # one. A cache changes all the time, and must leave versions for other objects.
 _CHANGES_OF_PART_MAX = 4
 _BRIEF_VERSIONS_MAX = 12
-# A part that has only grown, to more items than this, is a cache or a log.
+# A part that keeps growing beyond so many items is a cache or a log, and is compared no more.
 _GROWN_ITEMS_MAX = 256
 # The items that may be compared for that: about 0.1 s of work, and a few more with each call.
 _FIRST_WORK = 1_000_000
@@ -76,7 +76,7 @@ class _Part(NamedTuple):
     """A variable or an object in `place`: its `contents`, and how to `read` and `restore` them.
 
     `restore` is None if that is impossible, as for an iterator. If it `is_copied`, each `read`
-    gives new objects, so those are compared by value.
+    gives new objects, so those are compared by value. If it `has_keys`, those come first.
     """
 
     place: Place
@@ -84,6 +84,7 @@ class _Part(NamedTuple):
     contents: list[Any]
     restore: Undo | None
     is_copied: bool
+    has_keys: bool
 
     def has_changed(self) -> bool:
         present = self.read()
@@ -93,11 +94,21 @@ class _Part(NamedTuple):
             return present != self.contents
         return not all(map(is_, present, self.contents))
 
-    def has_only_grown(self) -> bool:
-        """Return whether it has new items, and all that it had. A later version then has those."""
-        present = self.read()
-        has_kept = set(map(id, present)).issuperset(map(id, self.contents))
-        return len(present) > len(self.contents) and has_kept
+    def has_kept_all(self) -> bool:
+        """Return whether it still has each of its entries, in any order, as a cache does."""
+        return not self.is_copied and self._entries(self.contents) <= self._entries(self.read())
+
+    def _entries(self, contents: list[Any]) -> Counter[object]:
+        keys = list(map(_key_of, contents))
+        half = len(keys) // 2
+        return Counter(zip(keys[:half], keys[half:], strict=True) if self.has_keys else keys)
+
+
+def _key_of(value: Any) -> object:
+    """Return a key for `value`: an atom or a tuple counts by value, and all else by identity."""
+    if type(value) is tuple:
+        return tuple(map(_key_of, value))
+    return (type(value), value) if type(value) in ATOMS else id(value)
 
 
 def _size_of(part: _Part) -> int:
@@ -173,24 +184,32 @@ class _Version:
         if issubclass(kind, _WEAK_DICTS):
             entries = dict(value.items())
             restore = partial(_restore_entries, value, entries)
-            self._add_part(place, lambda: _items_in(dict(value.items())), restore)
+            self._add_part(place, lambda: _items_in(dict(value.items())), restore, has_keys=True)
             return _items_in(entries)
         is_container = issubclass(kind, dict | list | set | deque)
         if is_container:
-            self._add_part(place, partial(_items_in, value), saved_contents(value))
+            read = partial(_items_in, value)
+            self._add_part(place, read, saved_contents(value), has_keys=issubclass(kind, dict))
         elif _may_change_in_c(kind) and _pickled_state(value) is not None:
             self._add_part(
                 place, lambda: [summary_of(_pickled_state(value), self._ownership)], None
             )
         if kind.__dictoffset__ or slots_of(kind):
-            self._add_part(place, partial(_attributes_in, value), saved_attributes(value))
+            read = partial(_attributes_in, value)
+            self._add_part(place, read, saved_attributes(value), has_keys=True)
         held = _items_in(value) if is_container else parts_of(value, self._ownership)
         return [*attributes_of(value).values(), *(held or ())]
 
     def _add_part(
-        self, place: Place, read: _Look, restore: Undo | None, *, is_copied: bool = False
+        self,
+        place: Place,
+        read: _Look,
+        restore: Undo | None,
+        *,
+        is_copied: bool = False,
+        has_keys: bool = False,
     ) -> None:
-        part = _Part(place, read, read(), restore, is_copied or restore is None)
+        part = _Part(place, read, read(), restore, is_copied or restore is None, has_keys)
         self.parts.append(part)
         self.size += _size_of(part)
 
@@ -283,7 +302,7 @@ class SuspectState:
             self._brief_versions += 1
             self._later.append(self._present())
         else:
-            overwritten = (part for part in changed.values() if not part.has_only_grown())
+            overwritten = (part for part in changed.values() if not part.has_kept_all())
             self._missed.update(part.place for part in overwritten)
         self._followed = list(self._still_followed(changed.keys()))
         self._followed_size = sum(map(_size_of, self._followed))
@@ -295,8 +314,9 @@ class SuspectState:
                 yield part
                 continue
             contents = part.read()
-            is_grown = len(contents) > _GROWN_ITEMS_MAX and part.has_only_grown()
-            if not (is_grown or part.place in self._missed):
+            is_busy = self._changes_of[part.read] > _CHANGES_OF_PART_MAX
+            is_large_cache = is_busy and len(contents) > _GROWN_ITEMS_MAX
+            if not (is_large_cache or part.place in self._missed):
                 yield part._replace(contents=contents)
 
     def note_version(self) -> None:

@@ -380,6 +380,22 @@ def test_a_brief_value_of_an_object_that_changes_often_leaves_no_proof(library):
     assert check_with(write, lambda: breaker.failures < 2, steps=40).is_sampled
 
 
+def test_a_flag_in_a_table_that_keeps_growing_leaves_no_proof(library):
+    def write(step):
+        library.OWNERS[step] = step % 2 == 0
+        library.OWNERS["is_locked"] = step == 33
+
+    assert check_with(write, lambda: not library.OWNERS.get("is_locked"), steps=40).is_sampled
+
+
+def test_a_cache_that_only_reorders_its_entries_keeps_the_proof(library):
+    recent = library.Recent()
+    verdict = check_with(
+        lambda step: recent.keys.move_to_end("ab"[step % 2]), lambda: True, steps=40
+    )
+    assert verdict.holds
+
+
 def test_a_brief_value_in_a_table_that_has_grown_is_an_error(library):
     def write(step):
         library.OWNERS[step % 8] = step == 33
