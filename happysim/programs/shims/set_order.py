@@ -9,7 +9,7 @@ one at import, in a property, or by C code such as `dict.fromkeys`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable
 from itertools import islice
 from types import FrameType
 from typing import Any
@@ -33,10 +33,20 @@ _SERIALIZERS = {
     "pydantic.type_adapter": ("dump_python", "dump_json"),
 }
 _EXECUTORS = "concurrent.futures._base"
+# Between a program and `Executor.map`.
+_SHIMS_OF_MAP = frozenset({"_map", "call"})
 # These wait for, copy or log all elements of their argument alike.
 _ORDERLESS_PACKAGES = frozenset({"asyncio", "concurrent", "copy", "dataclasses", "logging"})
-# So many of the objects in the arguments of a call are searched for a set.
-_ARGUMENTS_MAX = 256
+# So many of the objects in the arguments of a call are searched for a set. More may hold any.
+_ARGUMENTS_MAX = 4096
+# How to read each container without running the code of a subclass.
+_CONTENTS: dict[type, Callable[[Any], Iterable[Any]]] = {
+    set: SET_ITER,
+    frozenset: FROZENSET_ITER,
+    dict: dict.values,
+    list: list.__iter__,
+    tuple: tuple.__iter__,
+}
 # Unique among live objects, like `id`, but it calls no audit hook.
 _address = object.__hash__
 
@@ -63,28 +73,33 @@ def _giver_of(elements: list[object], frame: FrameType, ownership: Ownership) ->
         frame = caller
     if caller is None or _is_of_engine(frame) or package_of(frame) in _ORDERLESS_PACKAGES:
         return None
-    addresses = set(map(_address, elements))
     # Not only the parameters, because the function may have assigned to those.
-    variables = list(locals_of(frame).values())
-    given = (set(map(_address, items)) for items in _sets_in(variables))
-    return caller if any(map(addresses.issubset, given)) else None
+    return caller if _may_hold(list(locals_of(frame).values()), elements) else None
 
 
-def _sets_in(values: list[Any]) -> Iterator[Iterator[object]]:
-    """Yield the elements of each set among `values`, or in their built-in containers."""
-    for value in islice(values, _ARGUMENTS_MAX):
-        kind = type(value)
-        if issubclass(kind, set):
-            yield SET_ITER(value)
-        elif issubclass(kind, frozenset):
-            yield FROZENSET_ITER(value)
-        elif kind in (dict, list, tuple):
-            values += islice(value.values() if kind is dict else value, _ARGUMENTS_MAX)
+def _may_hold(values: list[Any], elements: list[object]) -> bool:
+    """Return whether a set of `elements` may be among `values`, or in their containers."""
+    addresses = set(map(_address, elements))
+    seen = set()
+    for value in values:
+        base: Any = next((kind for kind in _CONTENTS if issubclass(type(value), kind)), None)
+        if base is None or _address(value) in seen:
+            continue
+        seen.add(_address(value))
+        if base not in (set, frozenset):
+            values += islice(_CONTENTS[base](value), _ARGUMENTS_MAX)
+        elif addresses.issubset(map(_address, _CONTENTS[base](value))):
+            return True
+        if len(values) > _ARGUMENTS_MAX:
+            return True
+    return False
 
 
 def _is_helper(frame: FrameType) -> bool:
     module = frame.f_globals.get("__name__")
-    return module in _HELPER_MODULES or (module == _EXECUTORS and frame.f_code.co_name == "map")
+    if module in _HELPER_MODULES or (module == _EXECUTORS and frame.f_code.co_name == "map"):
+        return True
+    return _is_of_engine(frame) and frame.f_code.co_name in _SHIMS_OF_MAP
 
 
 def _is_serializer(frame: FrameType) -> bool:

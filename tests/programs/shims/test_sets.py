@@ -3,8 +3,11 @@
 import asyncio
 import copy
 import itertools
+import json
+from collections import OrderedDict
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from functools import partial
 from urllib.parse import urlencode
 from weakref import WeakSet
 
@@ -161,7 +164,7 @@ def test_code_that_cannot_see_an_order_keeps_its_proof_and_its_one_search(how, m
         await asyncio.wait([asyncio.create_task(asyncio.sleep(1)) for _ in range(2)])
         assert ORDERLESS[how](held)
 
-    monkeypatch.delattr(second_search, "_SecondSearch")
+    monkeypatch.delattr(second_search, "FinerSearch")
     report, prop = report_on(main)
     assert report[prop].exhaustive
 
@@ -296,6 +299,7 @@ async def as_awaitable(function, *arguments):
 GIVEN = {
     "constructor": lambda pairs: as_awaitable(httpx.Headers, pairs),
     "coroutine": sends,
+    "nested": lambda pairs: as_awaitable(partial(json.dumps, default=list), OrderedDict(a=pairs)),
     "standard library": lambda pairs: as_awaitable(urlencode, {"tag": pairs}, True),
 }
 
@@ -307,6 +311,16 @@ def test_a_set_that_is_passed_to_a_framework_leaves_no_proof(way, kind):
         await GIVEN[way](kind([("tag", "ann"), ("tag", "bob")]))
 
     report, prop = report_on(main)
+    assert is_passing_sample(report, prop) if kind is set else report[prop].holds
+
+
+@pytest.mark.parametrize("kind", [set, sorted])
+def test_a_pool_that_maps_over_a_set_leaves_no_proof(kind):
+    def main():
+        with ThreadPoolExecutor(1) as pool:
+            return next(pool.map(str.upper, kind(names())))
+
+    report, prop = report_on(main, preemptions=0)
     assert is_passing_sample(report, prop) if kind is set else report[prop].holds
 
 
