@@ -130,6 +130,8 @@ class Guards:
 
     def _of_compound(self, statement: ast.stmt) -> Triggers:
         match statement:
+            case ast.While(test, body, []) if items := shapes.indexed_by(test):
+                return self._of_for(test, items, body)
             case ast.If(test, body, []) | ast.While(test, body, []):
                 return self._of_if(test, body)
             case ast.If(test, body, orelse):

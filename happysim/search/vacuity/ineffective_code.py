@@ -29,6 +29,8 @@ def ineffective_checks(prop: Property) -> Iterator[str]:
     for function, definition in _definitions(prop.function):
         yield from _cached_reasons_in(definition)
         yield from _misused_results(Scope.of(function, Methods(())))
+        if function is prop.function:  # A helper may turn an assertion into its result.
+            yield from _hidden_assertions(definition)
 
 
 def ignored_later_state(prop: Property) -> str:
@@ -62,6 +64,24 @@ def _reasons_in(definition: Definition) -> Iterator[str]:
                 yield f"line {node.lineno} asserts a comprehension without all() around it"
             case ast.Assert(ast.Tuple([_, *_])):
                 yield f"line {node.lineno} asserts a tuple; leave out its parentheses"
+
+
+def _hidden_assertions(definition: Definition) -> Iterator[str]:
+    for node in ast.walk(definition):
+        if isinstance(node, ast.Try) and any(map(_hides_assertions, node.handlers)):
+            lines = [part.lineno for part in nodes_in(node.body) if isinstance(part, ast.Assert)]
+            if lines:
+                yield f"`except` hides a failure of line {lines[0]}; catch a narrower class"
+
+
+def _hides_assertions(handler: ast.ExceptHandler) -> bool:
+    """Return whether `handler` catches every `Exception`, and only passes."""
+    if handler.type is not None and ast.unparse(handler.type) not in ("Exception", "BaseException"):
+        return False
+    match handler.body:
+        case [ast.Pass() | ast.Continue() | ast.Return(ast.Constant(True))]:
+            return True
+    return False
 
 
 def _misused_results(scope: Scope) -> Iterator[str]:

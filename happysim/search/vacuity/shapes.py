@@ -85,6 +85,14 @@ def paired_in(items: ast.expr) -> ast.expr | None:
     return None
 
 
+def indexed_by(test: ast.expr) -> ast.expr | None:
+    """Return the collection whose end `test` looks for, as `index < len(log)` does with `log`."""
+    match test:
+        case ast.Compare(ast.Name(), [ast.Lt()], [ast.Call(ast.Name("len"), [items])]):
+            return items
+    return None
+
+
 def is_empty(value: ast.expr | None) -> bool:
     """Return whether `value` is a literal that is false, or makes an empty container."""
     match value:

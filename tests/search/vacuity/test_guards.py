@@ -281,8 +281,16 @@ def in_while(world):
         break
 
 
+def by_index(world):
+    index = 0
+    while index < len(world["a"].log):
+        assert world["a"].log[index] == 1
+        index += 1
+
+
 ROLE = "`node.role == 'leader'` was never true"
 LACKS = {
+    by_index: "`world['a'].log` was always empty",
     in_else: "`node.role != 'leader'` was never false",
     with_elif: ROLE,
     in_match: ROLE,

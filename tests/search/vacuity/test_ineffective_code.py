@@ -240,3 +240,24 @@ def test_a_property_that_reads_a_global_of_a_program_directly_is_vacuous():
     assert "the initial `STOCK.values`" in check(always(shop)(stock_directly)).doubts[0]
     assert "the initial `SOLD`" in check(always(shop)(sold_directly)).doubts[0]
     assert check(always(shop)(through_read)).holds
+
+
+@pytest.mark.parametrize("is_hidden", [True, False])
+def test_an_assertion_whose_failure_is_caught_is_an_error(is_hidden):
+    def catches_all(world):
+        try:
+            assert world["p"].pc[0] == "idle"
+        except Exception:
+            return True
+
+    def catches_lookups(world):
+        try:
+            assert world["p"].pc[0] == "idle"
+        except IndexError:
+            return True
+
+    if is_hidden:
+        with pytest.raises(PropertyError, match="hides a failure of line"):
+            check(always(pair)(catches_all))
+    else:
+        assert check(always(pair)(catches_lookups)).broken
