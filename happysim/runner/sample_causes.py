@@ -83,7 +83,7 @@ def _obstacle(verdict: Unknown, report: Report) -> str:
     if stop is not None and stop.obstacle:
         return stop.obstacle
     if "worlds" in vars(report.scenario) and report.scenario.tables.gap:
-        return "the search does not try all that the code can do"
+        return report.scenario.tables.gap.partition("; ")[0]
     hidden = report.scenario.tables.hidden_state if "worlds" in vars(report.scenario) else None
     if hidden is not None and hidden.gap:
         return hidden.gap

@@ -130,6 +130,15 @@ def _clients_stay_connected(run: _Pass) -> bool:
     return run.faults.blocks_links and run.has_scripts and run.has_deadlines
 
 
+def _last_messages_arrive(run: _Pass) -> bool:
+    """Return whether a crash cannot lose a message. Otherwise its receiver's outage does that."""
+    faults = run.faults
+    has_loss = faults.drops or faults.partial_sends or faults.blocks_links
+    if run.network != "unordered" or not run.needs_progress or has_loss:
+        return False
+    return bool(faults.crashes) and 0 < len(faults.crashable) < len(run.nodes)
+
+
 def _some_never_pause(run: _Pass) -> bool:
     spares_nodes = 0 < len(run.faults.crashable) < len(run.nodes)
     return run.is_timed and bool(run.faults.pauses) and spares_nodes
@@ -253,6 +262,7 @@ _LIMITS = (
         lambda run: run.faults.duplicates and run.is_timed and run.network == "unordered",
         "a duplicate comes within the latency of its original",
     ),
+    _Limit(_last_messages_arrive, "a crash stops no message of its node (see partial_sends=1)"),
     _Limit(_some_never_pause, "only crashable nodes pause"),
     _Limit(lambda run: run.faults.tears and run.is_of_nodes, "only list elements are torn"),
     _Limit(

@@ -154,6 +154,25 @@ def test_crashable_also_limits_the_pauses(crashable):
     assert passes_with("nodes pause", prop) == bool(crashable)
 
 
+class Outbox(Node):
+    is_pending: bool = durable(True)
+
+    @action(when=lambda self: self.is_pending)
+    def relay(self, host):
+        host.send("gauge", Level(2))
+        self.is_pending = False
+
+
+def test_only_a_partial_send_loses_the_last_message_of_a_crashed_node():
+    def outbox(partial_sends=0):
+        faults = Faults(crashes=1, crashable=["outbox"], partial_sends=partial_sends)
+        return World.of(Outbox("outbox"), Gauge("gauge"), faults=faults)
+
+    prop = quiescent(outbox)(lambda world: world["outbox"].is_pending or shows_the_last(world))
+    assert passes_with("stops no message", prop)
+    assert check(prop.over(outbox, partial_sends=1), by=bfs()).broken
+
+
 class Journal(Node):
     entries: list[int] = durable([])
 
