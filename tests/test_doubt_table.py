@@ -23,7 +23,7 @@ FIXES = {
     "programs/schedulers/search/nontermination.py": ["`daemon=True`"],
     "search/stages/beyond_bound.py": ["a wider `within`"],
     "search/stages/fault_limits.py": ["`Faults(start_crashes=False)`"],
-    "search/stages/finer_steps.py": ["`preemptions=0`"],
+    "search/stages/finer_search.py": ["`preemptions=0`"],
     "search/stages/users_may_stop.py": ['`unfair("write")`'],
     "search/vacuity/notes.py": ["Run without it"],
     "search/vacuity/unheard_broadcasts.py": ["`to=`"],

@@ -28,24 +28,30 @@ PREEMPTIONS = "preemptions"
 INSIDE_LINES = "inside lines"
 # That search also crashes programs between the changes of their files. No option turns that off.
 FILE_CHANGES = "file changes"
-# It shows properties the states between two callbacks of an event loop.
-BETWEEN_CALLBACKS = "between callbacks"
 # It gives adopted objects other values of their large draws, and another order of their sets.
 DRAWS = "draws"
 SET_ORDERS = "set orders"
 # It lets time pass for connected objects: up to their next timer, and an hour if they have none.
 TIMES = "times"
 IDLE_HOURS = "idle hours"
+# Later searches show properties further states: those between two callbacks of an event loop, those
+# before each line of a thread, and those in which two threads are preempted.
+BETWEEN_CALLBACKS = "between callbacks"
+EVERY_LINE = "every line"
+TWO_PREEMPTIONS = "two preemptions"
+FINER_STATES = frozenset({BETWEEN_CALLBACKS, EVERY_LINE, TWO_PREEMPTIONS})
 FINER_OPTIONS = (
     BETWEEN_CALLBACKS,
     CUTS,
     DRAWS,
+    EVERY_LINE,
     FILE_CHANGES,
     IDLE_HOURS,
     INSIDE_LINES,
     PREEMPTIONS,
     SET_ORDERS,
     TIMES,
+    TWO_PREEMPTIONS,
 )
 # No search tries all that these stand for.
 ONLY_SAMPLED = frozenset({DRAWS, SET_ORDERS, TIMES})

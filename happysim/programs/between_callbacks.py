@@ -6,33 +6,19 @@ only code of Python or of a framework ends no step, because there are dozens of 
 
 from __future__ import annotations
 
-import asyncio
+from collections import deque
 from collections.abc import Callable
-from types import FrameType
+from types import BuiltinMethodType, FrameType, MethodWrapperType
+from typing import Any
 
-from happysim.model.note import FEWER_ORDERS, assumption, sampled
-from happysim.model.program_form import BETWEEN_CALLBACKS, Untried
+from happysim.model.note import FEWER_ORDERS, sampled
 from happysim.programs.config import ProgramConfig
 from happysim.programs.heap.isolated_modules import is_own
 from happysim.sandbox.code_observer import CodeObserver
 
 # The most such states in a row. A task that polls with `sleep(0)` would let no time pass otherwise.
 STOPS_MAX = 64
-UNSEEN_STATES = assumption(
-    "properties saw no state between two ready callbacks",
-    "no states between callbacks",
-    detail=Untried(BETWEEN_CALLBACKS),
-)
-# In `VerdictNotes.facts`: the program has run an event loop from a plain function.
-RUNS_LOOP = "runs a loop"
-
-
-def note_read(config: ProgramConfig) -> None:
-    """Note that a property reads the program `config`, if a second search would show it more."""
-    if config.between_callbacks or BETWEEN_CALLBACKS not in config.left_out:
-        return
-    if not config.is_plain or (config.name, RUNS_LOOP) in config.notes.facts:
-        config.notes.assumptions.add(UNSEEN_STATES)
+_METHODS_IN_C = (BuiltinMethodType, MethodWrapperType)
 
 
 class CallbackStops:
@@ -55,9 +41,10 @@ class CallbackStops:
         if was_idle:
             self.count = 0
 
-    def run(self, handle: asyncio.Handle) -> None:
+    def run(self, handle: Any) -> None:
         """Run the callback `handle`, and set `has_ended_step` if properties are to see a state."""
-        self._has_run_own_code = False
+        # No frame shows a callback such as `running.discard`.
+        self._has_run_own_code = _is_of_container(handle._callback)
         self._observer.run(handle._run)
         if not (self._has_run_own_code and self._goes_on()):
             return
@@ -75,3 +62,9 @@ class CallbackStops:
         is_own_code = is_own(self._config.ownership, frame)
         self._has_run_own_code |= is_own_code
         return not is_own_code
+
+
+def _is_of_container(callback: Any) -> bool:
+    if type(callback) not in _METHODS_IN_C:
+        return False
+    return issubclass(type(callback.__self__), dict | list | set | deque)

@@ -10,7 +10,13 @@ from operator import or_
 from typing import Any, NamedTuple
 
 from happysim.model.faults import Faults
-from happysim.model.program_form import BETWEEN_CALLBACKS, CUTS, FINER_STEPS, PREEMPTIONS
+from happysim.model.program_form import (
+    BETWEEN_CALLBACKS,
+    CUTS,
+    FINER_STEPS,
+    PREEMPTIONS,
+    TWO_PREEMPTIONS,
+)
 from happysim.model.raised import Tolerated
 from happysim.model.site import OLD_NAMES, OLD_PACE, RAISES_IF_ENDLESS, TOLERATED
 from happysim.model.submission import Submission
@@ -184,6 +190,8 @@ def _with_finer_steps(config: ProgramConfig) -> ProgramConfig:
     ones: dict[str, Any] = dict.fromkeys(
         config.left_out.intersection(options, (CUTS, PREEMPTIONS)), 1
     )
+    if PREEMPTIONS in ones and TWO_PREEMPTIONS in options:
+        ones[PREEMPTIONS] = 2
     if BETWEEN_CALLBACKS in config.left_out.intersection(options):
         ones["between_callbacks"] = True
     return replace(config, finer_options=options, **ones) if options else config

@@ -21,7 +21,7 @@ from happysim.errors import HappysimError, memory_error_in
 from happysim.model.note import approximation, doubt
 from happysim.model.raised import Stack
 from happysim.model.uncaught import UNCAUGHT, Fate
-from happysim.programs.between_callbacks import RUNS_LOOP, CallbackStops
+from happysim.programs.between_callbacks import CallbackStops
 from happysim.programs.caught_assertions import watch_programs
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, is_assertion
@@ -35,6 +35,7 @@ from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import ProgramThread
 from happysim.programs.timers import TimedLoop
 from happysim.programs.uncaught import ADDRESS, add_advice, is_failure, note_uncaught
+from happysim.programs.unseen_states import RUNS_LOOP
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.ownership import Owner
 

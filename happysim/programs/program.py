@@ -129,8 +129,6 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
             preempted.
         between_callbacks: Whether a search shows properties the state at each `await`, also if
             another callback is ready. By default it tries False and then True.
-        between_callbacks: Whether a search shows properties the state at each `await`, also if
-            another callback is ready. By default it tries False and then True.
         cancellable: The names of the tasks or coroutine functions that `cancels` applies to. The
             default is the tasks that your code created, those in which a server or a task group
             runs your coroutine, and the requests of an ASGI app. That excludes the main task, a

@@ -129,6 +129,7 @@ def monitoring_tool() -> int | None:
     if tool is not None:
         _MONITORING.register_callback(tool, _MONITORING.events.PY_START, _on_start)
         _MONITORING.register_callback(tool, _MONITORING.events.PY_RESUME, _on_start)
+        _MONITORING.register_callback(tool, _MONITORING.events.PY_THROW, _on_throw)
     return tool
 
 
@@ -161,7 +162,8 @@ def _start_monitoring() -> bool:
     if tool is None:
         return False
     if not _MONITORING.get_events(tool):
-        _MONITORING.set_events(tool, _MONITORING.events.PY_START | _MONITORING.events.PY_RESUME)
+        events = _MONITORING.events
+        _MONITORING.set_events(tool, events.PY_START | events.PY_RESUME | events.PY_THROW)
         PATCHES.at_end.append(partial(_MONITORING.set_events, tool, 0))
     return True
 
@@ -172,3 +174,9 @@ def _on_start(code: CodeType, offset: int) -> Any:
     if _HERE.observer is not None:
         _HERE.observer._on_call(sys._getframe(1), "call", None)
     return None
+
+
+def _on_throw(code: CodeType, offset: int, error: BaseException) -> None:
+    """Like `_on_start`, for a task that an exception resumes. This event cannot be disabled."""
+    if _HERE.observer is not None:
+        _HERE.observer._on_call(sys._getframe(1), "call", None)

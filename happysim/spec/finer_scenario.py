@@ -12,7 +12,13 @@ from dataclasses import dataclass, field, fields
 from functools import cache, cached_property
 from typing import Any
 
-from happysim.model.program_form import PREEMPTIONS, SEARCHED, finer_steps
+from happysim.model.program_form import (
+    EVERY_LINE,
+    PREEMPTIONS,
+    SEARCHED,
+    TWO_PREEMPTIONS,
+    finer_steps,
+)
 from happysim.model.program_node import is_program
 from happysim.spec.scenario import Scenario
 from happysim.worlds.tables.tables import Tables
@@ -78,8 +84,10 @@ def is_between_lines(scenario: Scenario, world: Any) -> bool:
     """Return whether `scenario` has preempted a thread in `world`, although no user asked for it.
 
     Such a thread may be halfway through an update under a lock, which no other thread can see.
+    The searches of `finer_states.py` show such states anyway.
     """
-    if PREEMPTIONS not in finer_options(scenario):
+    options = finer_options(scenario)
+    if PREEMPTIONS not in options or EVERY_LINE in options or TWO_PREEMPTIONS in options:
         return False
     return any(node.happysim_is_between_lines() for node in _programs_in(world))
 

@@ -99,8 +99,8 @@ ORDERS = {
         "annotations error_marks function_marks installation itertools_state own_definitions "
         "panics place_names windows_handles",
         "class_cache clock_log cpython descriptors determinism elf_imports entropy_log forking "
-        "imported_ahead log_text other_tools ownership poll_listeners today uninterrupted",
-        "exits lazy_imports loaded_sources name_uses",
+        "imported_ahead log_text other_tools ownership poll_listeners today",
+        "exits lazy_imports loaded_sources name_uses uninterrupted",
         "footprint",
         "older_threads",
         "patching waits",
@@ -125,7 +125,7 @@ ORDERS = {
         "compiled_writes config errors fidelity frames packets pending_event",
         "scheduler uncaught dropped_coroutines",
         "heap internal_errors server_engine tasks",
-        "between_callbacks caught_assertions clock driver_outside_program",
+        "between_callbacks caught_assertions clock driver_outside_program unseen_states",
         "threads timers",
         "additional_loop",
         "loop",

@@ -69,6 +69,8 @@ def test_a_new_stage_returns_notes_and_not_a_report():
         "stages/beyond_bound.py",
         "stages/endless_runs.py",
         "stages/exceptions.py",
+        "stages/finer_search.py",
+        "stages/finer_states.py",
         "stages/finer_steps.py",
         "stages/past_exceptions.py",
         "vacuity/required.py",

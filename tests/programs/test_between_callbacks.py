@@ -11,6 +11,7 @@ from happysim import (
     always,
     bfs,
     check,
+    eventually,
     explore,
     no_deadlock,
     program,
@@ -65,6 +66,29 @@ async def with_plain_callbacks(is_locked):
     await asyncio.sleep(1)
 
 
+async def after_a_cancellation(is_locked):
+    async def cleans_up():
+        try:
+            await asyncio.sleep(5)
+        finally:
+            inside.update("a" if is_locked else "ab")
+
+    task = asyncio.create_task(cleans_up())
+    await asyncio.sleep(1)
+    task.cancel()
+    with contextlib.suppress(asyncio.CancelledError):
+        await task
+    inside.clear()
+
+
+async def with_methods_of_a_set(is_locked):
+    loop = asyncio.get_running_loop()
+    loop.call_soon(inside.add, "a")
+    loop.call_soon(inside.add, "a" if is_locked else "b")
+    loop.call_soon(inside.clear)
+    await asyncio.sleep(1)
+
+
 def from_a_plain_function(is_locked):
     asyncio.run(within_one_turn(is_locked))
 
@@ -97,7 +121,14 @@ def exclusion(scenario):
     return always(scenario)(lambda world: count_in(world) <= 1)
 
 
-MAINS = [together, within_one_turn, with_plain_callbacks, from_a_plain_function]
+MAINS = [
+    together,
+    within_one_turn,
+    with_plain_callbacks,
+    with_methods_of_a_set,
+    after_a_cancellation,
+    from_a_plain_function,
+]
 
 
 @pytest.mark.parametrize("scenario", [alone, beside_a_program, beside_a_node])
@@ -168,3 +199,40 @@ def test_too_many_callbacks_at_once_make_a_sample(count, is_proof):
     verdict = check(exclusion(alone(takes_turns, count)))
     assert not verdict.broken
     assert verdict.holds == is_proof
+
+
+def test_only_a_property_that_sees_such_states_loses_its_proof_to_them():
+    scenario = alone(takes_turns, STOPS_MAX + 1)
+    ends = no_deadlock(scenario)
+    assert explore(scenario, exclusion(scenario), ends)[ends].holds
+
+
+@pytest.mark.parametrize(("count", "is_met"), [(2, True), (3, False)])
+def test_a_goal_of_liveness_may_be_met_there(count, is_met):
+    verdict = check(eventually(alone(together))(lambda world: count_in(world) == count))
+    assert (verdict.holds, verdict.broken) == (is_met, not is_met)
+
+
+def test_a_property_of_the_tasks_sees_it():
+    def is_inside(world):
+        return any("enter" in task for task in world["p"].tasks)
+
+    assert check(reachable(alone(together))(is_inside)).holds
+
+
+async def loses_an_update_after_many_callbacks(_):
+    def add():
+        count = len(inside)
+        inside.add(count)
+
+    for _ in range(3):
+        await takes_turns(40)
+        await asyncio.sleep(1)
+    await asyncio.gather(asyncio.to_thread(add), asyncio.to_thread(add))
+    assert len(inside) == 2
+
+
+def test_such_states_leave_the_steps_of_a_random_run_to_preemptions():
+    scenario = alone(loses_an_update_after_many_callbacks)
+    has_room = always(scenario)(lambda world: count_in(world) <= 2)
+    assert check(has_room, by=uniform(runs=200)).broken

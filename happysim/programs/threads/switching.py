@@ -26,7 +26,7 @@ from typing import Any
 
 from happysim.content.plain_text import count_of
 from happysim.model.note import FEWER_ORDERS, assumption, sampled
-from happysim.model.program_form import INSIDE_LINES, PREEMPTIONS, Untried
+from happysim.model.program_form import EVERY_LINE, INSIDE_LINES, PREEMPTIONS, Untried
 from happysim.model.uncaught import Fate
 from happysim.programs.config import seconds
 from happysim.programs.errors import ProgramError, StartAgain, is_assertion
@@ -608,9 +608,14 @@ class ThreadScheduler:
 
     def _may_preempt(self) -> bool:
         """Return whether something else could run, and the running code is scheduled."""
-        if self.loop.is_over or not self._has_other_work():
+        if self.loop.is_over or not (self._has_other_work() or self._shows_every_line()):
             return False
         return not any(is_free(each) and not _is_container_method(each) for each in callers())
+
+    def _shows_every_line(self) -> bool:
+        loop = self.loop
+        is_scheduled = loop.scheduler is not UNSCHEDULED and not loop.aborted_by
+        return is_scheduled and self._is_by_default and EVERY_LINE in loop.config.finer_options
 
     def _chooses_preemption(self) -> bool:
         if self.loop.scheduler.choose((NEXT_LINE, PREEMPTED)) == NEXT_LINE:

@@ -24,6 +24,7 @@ from happysim import (
     uniform,
 )
 from happysim.programs.states import audit
+from happysim.search.stages import finer_limits
 from happysim.search.stages import finer_steps as second_search
 from happysim.spec import gate
 from happysim.spec.budget import Budget
@@ -222,7 +223,7 @@ def test_it_is_a_sample_if_only_the_first_search_ends():
 
 @pytest.mark.slow
 def test_a_proof_that_is_asked_for_gets_more_than_the_budget(monkeypatch):
-    monkeypatch.setattr(second_search, "_BUDGET_MIN", 0)
+    monkeypatch.setattr(finer_limits, "_BUDGET_MIN", 0)
     prop = no_deadlock(shop, has_lock=True)
     assert explore(prop.scenario, prop, budget=Budget(0.01, wants_proof=True))[prop].holds
 
@@ -279,6 +280,6 @@ def test_no_second_search_follows_a_plain_bug_or_a_program_without_threads(monke
         in_two_threads(sell)
         raise ValueError
 
-    monkeypatch.delattr(second_search, "_SecondSearch")
+    monkeypatch.delattr(second_search, "FinerSearch")
     assert check(no_deadlock(lambda: World.of(program("p", fails))), by=bfs()).broken
     assert check(no_deadlock(lambda: World.of(program("p", asyncio.sleep, 1))), by=bfs()).holds

@@ -29,7 +29,7 @@ from happysim.programs.threads.switching import NO_PREEMPTION
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.check import check
 from happysim.search.shrinking.shrink import shrink
-from happysim.search.stages.finer_steps import FIRST_IS_COMPLETE
+from happysim.search.stages.finer_search import FIRST_IS_COMPLETE
 from happysim.spec.property_decorators import always
 from happysim.spec.verdict import Broken, Unknown, Verdict, without_doubts
 from happysim.trace.divergence.nearby_search import violation_along

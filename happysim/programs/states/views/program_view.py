@@ -8,7 +8,6 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from happysim.programs.between_callbacks import note_read
 from happysim.programs.net.asgi.server import is_serving
 from happysim.programs.net.tcp_deadlines import has_tcp_deadline
 from happysim.programs.scheduler import UNSCHEDULED
@@ -20,6 +19,7 @@ from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.states.views.object_proxy import may_cache, read_inside, read_only
 from happysim.programs.states.views.read_cache import Uncacheable, key_of, plain_copy
 from happysim.programs.states.views.read_log import LOG, Source, call_text
+from happysim.programs.unseen_states import note_read
 from happysim.sandbox.intercept import here
 
 # An app that has not started after this many steps is waiting for another program.
@@ -38,7 +38,9 @@ class ProgramView:
         self.name = cache.config.name
         if here.sandbox is None:
             cache.has_outside_views = True
-        self.is_up, self.is_done, self.tasks = local.is_up, local.is_done, local.tasks
+        self.is_up = local.is_up
+        self.is_done = local.is_done
+        self.tasks = local.tasks
 
     def happysim_local(self) -> LocalState:
         """Return the local state that this view shows."""

@@ -1,0 +1,183 @@
+"""The last searches of programs, which show properties the states inside the steps of the others.
+
+A task may violate an invariant at an `await` at which no time passes, and two threads may do so
+while both are between two lines. Only a property that reads a program can notice. These states
+would crowd the preemptions and partial reads out of a sample, so they have searches of their own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from happysim.model.note import info
+from happysim.model.program_form import (
+    BETWEEN_CALLBACKS,
+    EVERY_LINE,
+    FINER_STATES,
+    TWO_PREEMPTIONS,
+    Untried,
+)
+from happysim.search.checked_search import Progress
+from happysim.search.programs.endless_runs import Search
+from happysim.search.stages.finer_limits import (
+    SHARE_OF_STATES,
+    FinerLimits,
+)
+from happysim.search.stages.finer_search import (
+    FinerSearch,
+    is_final,
+    is_open,
+    needs_all_runs,
+    untried_in,
+    without_search,
+)
+from happysim.search.stages.past_exceptions import exception_in
+from happysim.search.vacuity.sources import attributes_read_by, is_users
+from happysim.search.verdict_run import run_of
+from happysim.spec.finer_scenario import (
+    finer_options,
+    is_between_callbacks,
+)
+from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.report import Report
+from happysim.spec.verdict import Broken, Verdict
+
+_IS_BETWEEN_CALLBACKS = info(
+    "this state lasts no time, but other tasks can see it; if only idle states count, pass "
+    "between_callbacks=False to program"
+)
+_IS_PREEMPTED = info(
+    "this run needs a second preemption; if the invariant need not hold while two threads are "
+    "halfway, pass preemptions=1 to program"
+)
+
+
+def sees_busy_states(prop: Property) -> bool:
+    """Return whether `prop` is checked in the states in which a program has ready callbacks."""
+    return not (prop.sort in (Sort.QUIESCENT, Sort.NO_RAISE) or prop.sort.is_of_clients)
+
+
+def may_read_tasks(report: Report) -> bool:
+    """Return whether a property names the `tasks` of a program. No note shows a read of a field."""
+    scenario = report.scenario
+    if report.is_simulated or "worlds" not in vars(scenario) or not scenario.tables.has_programs:
+        return False
+    functions = (prop.function for prop in report.verdicts if sees_busy_states(prop))
+    return any("tasks" in attributes_read_by(function) for function in filter(is_users, functions))
+
+
+def with_finer_states_tried(
+    report: Report,
+    steps: Sequence[str],
+    untried: Collection[str],
+    limits: FinerLimits,
+    progress: Progress | None,
+    search: Search,
+) -> Report:
+    """Return `report` with the results of a `search` for each kind of state that is `untried`.
+
+    `steps` are the options of the second search, which a proof needs again.
+    """
+    searches = _Searches(steps, limits, progress, search)
+    if BETWEEN_CALLBACKS in untried:
+        report = searches.with_brief_goals(searches.between_callbacks(report))
+    if TWO_PREEMPTIONS in untried:
+        report = searches.between_lines(report)
+    return report
+
+
+class _Searches(NamedTuple):
+    """The arguments of `with_finer_states_tried` that each of its searches needs."""
+
+    steps: Sequence[str]
+    limits: FinerLimits
+    progress: Progress | None
+    search: Search
+
+    def between_callbacks(self, report: Report) -> Report:
+        """Return `report` after a search that ends a step after each callback."""
+        undecided = (prop for prop in report.verdicts if is_open(prop, report[prop]))
+        properties = list(filter(sees_busy_states, undecided))
+        if not properties:
+            kept = (note for note in report.held_fixed if not _is_on_callbacks(note))
+            return replace(report, held_fixed=tuple(kept))
+        if is_final(report, self.limits.bounds):
+            return without_search(report, properties, [BETWEEN_CALLBACKS], self.limits.bounds)
+        # Only a proof needs the finer steps again, and the others may not be fit for them.
+        proved = [prop for prop in properties if needs_all_runs(report[prop])]
+        groups: list[tuple[list[Property], list[str]]] = [(properties, [])]
+        if self.steps:
+            sampled = [prop for prop in properties if prop not in proved]
+            groups = [(proved, [*self.steps]), (sampled, [])]
+        for group, steps in groups:
+            if group and report.stopped != "interrupt":
+                finer = self._search(report, group, [*steps, BETWEEN_CALLBACKS])
+                report = finer.joined_report(self.search, self.progress)
+        found = [prop for prop in properties if _ends_between_callbacks(report[prop])]
+        return report.with_notes((prop, _IS_BETWEEN_CALLBACKS) for prop in found)
+
+    def with_brief_goals(self, report: Report) -> Report:
+        """Return `report` without the failures of liveness whose goal is met between callbacks."""
+        failed = [prop for prop, verdict in report.verdicts.items() if _misses_goal(verdict)]
+        if not failed or report.stopped not in (None, "done") or exception_in(report):
+            return report
+        finer = self._search(report, failed, [*self.steps, BETWEEN_CALLBACKS])
+        second = finer.report(self.search, self.progress)
+        met = {
+            prop: replace(second[copy], of=prop)
+            for prop, copy in finer.copies.items()
+            if second.stopped is None and not second[copy].broken
+        }
+        report = replace(finer.with_counts(second), verdicts={**report.verdicts, **met})
+        if missed := sorted(untried_in(second, second.verdicts) - FINER_STATES):
+            return without_search(report, list(met), missed, self.limits.bounds)
+        return report
+
+    def between_lines(self, report: Report) -> Report:
+        """Return `report` after a search in which two threads may be preempted at once.
+
+        Many invariants are false halfway through one thread's update, as a sum is during a transfer
+        under a lock. So this is only for the proofs of those that no single thread can violate.
+        """
+        bounds = self.limits.bounds
+        proved = [
+            prop for prop in report.verdicts if prop.sort is Sort.ALWAYS and report[prop].holds
+        ]
+        if not proved or is_final(report, bounds):
+            return without_search(report, proved, [TWO_PREEMPTIONS], bounds)
+        alone = self._search(report, proved, [*self.steps, EVERY_LINE])
+        try:
+            lines = alone.report(self.search, self.progress)
+        except PropertyError:  # It cannot even read a state that is half made.
+            return report
+        report = alone.with_counts(lines)
+        unbroken = [prop for prop, copy in alone.copies.items() if not lines[copy].broken]
+        if not unbroken or lines.stopped is not None:
+            return without_search(report, unbroken, [TWO_PREEMPTIONS], bounds)
+        together = self._search(report, unbroken, [*self.steps, TWO_PREEMPTIONS])
+        report = together.joined_report(self.search, self.progress)
+        return report.with_notes((prop, _IS_PREEMPTED) for prop in unbroken if report[prop].broken)
+
+    def _search(
+        self, report: Report, properties: Sequence[Property], options: Sequence[str]
+    ) -> FinerSearch:
+        return FinerSearch(report, properties, options, self.limits, SHARE_OF_STATES)
+
+
+def _is_on_callbacks(note: str) -> bool:
+    return getattr(note, "detail", None) == Untried(BETWEEN_CALLBACKS)
+
+
+def _ends_between_callbacks(verdict: Verdict) -> bool:
+    if not isinstance(verdict, Broken) or BETWEEN_CALLBACKS not in finer_options(
+        verdict.of.scenario
+    ):
+        return False
+    return is_between_callbacks(run_of(verdict).world)
+
+
+def _misses_goal(verdict: Verdict) -> bool:
+    is_of_first = not finer_options(verdict.of.scenario)
+    return verdict.broken and verdict.of.sort is Sort.EVENTUALLY and is_of_first

@@ -1,0 +1,90 @@
+"""An invariant sees two threads between their lines, unless one thread alone can violate it."""
+
+import contextlib
+import queue
+import threading
+
+import pytest
+
+from happysim import World, always, check, program, replay
+
+pytestmark = pytest.mark.usefixtures("finer_steps")
+
+counts = {"running": 0, "a": 1, "b": 0}
+LOCK = threading.Lock()
+
+
+def export(lock):
+    with lock:
+        counts["running"] += 1
+        counts["running"] -= 1
+
+
+def transfer(lock):
+    with lock:
+        counts["a"] -= 1
+        counts["b"] += 1
+
+
+def twice(work, is_locked):
+    lock = LOCK if is_locked else contextlib.nullcontext()
+    thread = threading.Thread(target=work, args=[lock])
+    thread.start()
+    work(lock)
+    thread.join()
+
+
+def on_request():
+    """Its worker has no rival, unless the main thread is preempted."""
+    requests = queue.SimpleQueue()
+    worker = threading.Thread(target=lambda: transfer(requests.get()))
+    worker.start()
+    requests.put(contextlib.nullcontext())
+    worker.join()
+
+
+def invariant(test, *target, **options):
+    def scenario():
+        return World.of(program("p", *target, **options))
+
+    return always(scenario)(lambda world: world["p"].read(test))
+
+
+def is_exclusive():
+    return counts["running"] <= 1
+
+
+def is_conserved():
+    return counts["a"] + counts["b"] == 1
+
+
+def test_two_threads_inside_a_section_without_a_switch_point_are_found():
+    verdict = check(invariant(is_exclusive, twice, export, False))
+    assert verdict.broken
+    assert any("preemptions=1" in note for note in verdict.notes)
+    assert check(verdict.of, by=replay(verdict.schedule)).broken
+
+
+def test_a_lock_around_it_is_proved():
+    verdict = check(invariant(is_exclusive, twice, export, True))
+    assert str(verdict) == "Holds (exhaustive, for up to 2 preemptions)"
+
+
+def test_a_written_number_of_preemptions_holds_for_every_run():
+    assert check(invariant(is_exclusive, twice, export, False, preemptions=1)).holds
+
+
+@pytest.mark.parametrize("target", [(twice, transfer, True), (on_request,)], ids=["lock", "alone"])
+def test_an_update_that_is_half_made_accuses_nobody(target):
+    verdict = check(invariant(is_conserved, *target))
+    assert str(verdict) == "Holds (exhaustive, for up to 1 preemption)"
+
+
+def moves_a_key(lock):
+    with lock:
+        value = counts.pop("a")
+        counts["a"] = value
+
+
+def test_nor_does_one_that_the_invariant_cannot_read():
+    assert check(invariant(is_conserved, twice, moves_a_key, True)).holds
