@@ -43,6 +43,10 @@ ATOMS = FIELD_ATOMS | {complex, types.EllipsisType}
 _CLASS_STATEMENT = 1 << 9 | 1 << 10
 _IMMUTABLE_TYPE = 1 << 8
 _HAVE_VECTORCALL = 1 << 11
+# Two calling conventions of built-in functions, and the word of such a function that applies one.
+_METH_O = 0x08
+_METH_FASTCALL_WITH_KEYWORDS = 0x82
+_VECTORCALL_OF_BUILTIN = 6
 # The byte offset of `tp_flags` in a type object.
 _FLAGS_OFFSET = 21 * ctypes.sizeof(ctypes.c_void_p)
 # A class stays immutable for this many changes; see `_allow_many_changes`.
@@ -449,13 +453,13 @@ class PythonSlots:
 
 
 class RedirectedBuiltin:
-    """A context manager in which the built-in `function` of one argument calls `ours` instead.
+    """A context manager in which the built-in `function` calls `ours` instead.
 
-    `real` does what `function` did. Nothing is redirected if the memory layout is not the expected
-    one.
+    `real` does what `function` did, which takes one argument or an array of them. Nothing is
+    redirected if the memory layout is not the expected one.
     """
 
-    def __init__(self, function: Any, ours: Callable[[Any], Any]) -> None:
+    def __init__(self, function: Any, ours: Callable[..., Any]) -> None:
         self.real = function
         self._depth = 0
         # The address of its `PyMethodDef`, and the first argument of the C function in that.
@@ -473,7 +477,15 @@ class RedirectedBuiltin:
         module = kind(function.__module__)
         definition = (ctypes.c_void_p * 4)()
         ctypes.memmove(definition, words[0] or 0, ctypes.sizeof(definition))
-        definition[1] = ctypes.cast(ctypes.pythonapi["PyObject_CallOneArg"], ctypes.c_void_p)
+        if (
+            ctypes.c_int.from_buffer(definition, 2 * ctypes.sizeof(ctypes.c_void_p)).value
+            == _METH_O
+        ):
+            call = ctypes.pythonapi["PyObject_CallOneArg"]
+        else:
+            call = ctypes.pythonapi["PyObject_Vectorcall"]
+            _pass_keywords_to(function, definition)
+        definition[1] = ctypes.cast(call, ctypes.c_void_p)
         # The function holds both without counting, so they must never be freed.
         _add_reference(module)
         _add_reference(definition)
@@ -491,7 +503,18 @@ class RedirectedBuiltin:
             self._words[:] = self._before
 
 
-def _word_of(kind: type, word: int) -> ctypes.c_void_p:
+def _pass_keywords_to(function: Any, definition: Any) -> None:
+    """Let `function` and its new `definition`, which take an array, be called as `sorted` is.
+
+    The real C function ignores the further argument, if it takes no keywords.
+    """
+    definition[2] = _METH_FASTCALL_WITH_KEYWORDS
+    _word_of(function, _VECTORCALL_OF_BUILTIN).value = _word_of(
+        sorted, _VECTORCALL_OF_BUILTIN
+    ).value
+
+
+def _word_of(kind: object, word: int) -> ctypes.c_void_p:
     return ctypes.c_void_p.from_address(_id(kind) + word * ctypes.sizeof(ctypes.c_void_p))
 
 

@@ -1,9 +1,9 @@
 """Finds the reads of a set that call none of its methods.
 
 From Python 3.13 on, a list copies the table of a set directly: in `[*a_set]`, `f(1, *a_set)`,
-`a_list += a_set`, `extend` and `sorted`. So `sys.monitoring` stops before those
-instructions, and their operands are read. In code that may have such a function under another name,
-it stops before each call. Other instructions, and code that has none of these, run at full speed.
+`a_list += a_set` and `extend`. So `sys.monitoring` stops before those
+instructions, and their operands are read. Other instructions, and code that has none of these, run
+at full speed.
 
 A stop takes as long as a short handler. So an instruction is dropped when it reads anything but a
 set, until a handler builds or reads one. From then on all are observed.
@@ -12,11 +12,8 @@ set, until a handler builds or reads one. From then on all are observed.
 from __future__ import annotations
 
 import dis
-import heapq
-import operator
 import sys
 from collections.abc import Callable
-from functools import partial
 from itertools import pairwise
 from types import BuiltinFunctionType, CodeType, FrameType
 from typing import Any, NamedTuple
@@ -33,10 +30,8 @@ from happysim.sandbox.stacks import (
 )
 
 _MONITORING: Any = getattr(sys, "monitoring", None)
-_FUNCTIONS = ("extend", "sorted")
-_OPERATORS = ("iadd", "iconcat")
 # What a call has on the stack beside its arguments.
-_BESIDE_ARGUMENTS = {"CALL": 2, "CALL_KW": 3}
+_BESIDE_ARGUMENTS = 2
 _LITERALS = ("LOAD_CONST", "LOAD_SMALL_INT", "BUILD_LIST", "BUILD_TUPLE", "BUILD_STRING")
 # The operators of a dict's `keys` give sets.
 _BUILDING_NAMES = frozenset({"set", "frozenset", "keys"})
@@ -53,16 +48,13 @@ _address = object.__hash__
 
 
 class _Read(NamedTuple):
-    """An instruction with `size` operands, of which the one at `place` may be a set.
+    """An instruction with `size` operands, of which the last may be a set.
 
-    `slot` is the index of that operand in the frame. If it `is_spread`, the operand is instead the
-    tuple of arguments of a call with `**`.
+    `slot` is the index of that operand in the frame.
     """
 
     size: int
-    place: int
     slot: int
-    is_spread: bool = False
 
 
 class DirectReads:
@@ -124,28 +116,25 @@ class DirectReads:
     def _on_start(self, code: CodeType, offset: int) -> Any:
         address = _address(code)
         if address not in self._observed:
-            self._add(code, sys._getframe(1).f_globals)
+            self._add(code)
         if address in self._builders and not self._observes_all:
             if not is_in_handler():
                 return None
             self.observe_all()
         return _MONITORING.DISABLE
 
-    def _add(self, code: CodeType, space: dict[str, Any]) -> None:
+    def _add(self, code: CodeType) -> None:
         tool = self._tool
         if tool is None or not self._is_observed(code.co_filename):
             return
         if _may_build_set(code):
             self._builders.add(_address(code))
-        has_alias = any(name in _OPERATORS or _is_alias(space.get(name)) for name in code.co_names)
-        reads = _possible_reads(code, has_alias) if has_alias or _may_read(code) else {}
+        reads = _possible_reads(code) if _may_read(code) else {}
         if reads or _address(code) in self._builders:
             self._observed[_address(code)] = code, reads
             self._monitor(tool, code)
 
     def _is_observed(self, file: str) -> bool:
-        if file == heapq.__file__:  # `nsmallest` sorts its caller's set.
-            return True
         return owner_of_file(file) in _CHECKED and (self._files is None or file in self._files)
 
     def _on_instruction(self, code: CodeType, offset: int) -> Any:
@@ -158,27 +147,15 @@ class DirectReads:
         if self._observes_all and here.sandbox is None and not here.sorts_sets:
             return None
         frame = sys._getframe(1)
-        if read.is_spread:
-            return self._on_spread_call(frame, read)
         if class_address_in(frame, read.slot) not in _SET_ADDRESSES:
             return None if self._observes_all else _MONITORING.DISABLE
         if is_in_handler():
             self.observe_all()
         values = operands(frame, read.size)
-        if read.size == 1 or _fills_list(values[0]) or _is_alias(values[0]):
-            substitute = self._report(values[read.place], frame)
+        if read.size == 1 or _fills_list(values[0]):
+            substitute = self._report(values[-1], frame)
             if substitute is not None:
                 replace_operand(frame, read.slot, substitute)
-        return None
-
-    def _on_spread_call(self, frame: FrameType, read: _Read) -> Any:
-        function, _, arguments, *_ = operands(frame, read.size)
-        if not (function is sorted or _is_alias(function)):
-            return _MONITORING.DISABLE
-        if type(arguments) is tuple and arguments and type(arguments[-1]) in (set, frozenset):
-            substitute = self._report(arguments[-1], frame)
-            if substitute is not None:
-                replace_operand(frame, read.slot, (*arguments[:-1], substitute))
         return None
 
 
@@ -194,15 +171,7 @@ def _fills_list(first: Any) -> bool:
         return issubclass(type(first.__self__), list)
     if issubclass(type(first), list):
         return bool(type(first).__iadd__ is list.__iadd__)
-    return first is sorted or first is list.extend
-
-
-def _is_alias(value: Any) -> bool:
-    """Return whether `value` is a function in C that may read its last argument into a list."""
-    function = value.func if type(value) is partial else value
-    if type(function) is not BuiltinFunctionType:
-        return function is list.extend
-    return function in (operator.iadd, operator.iconcat) or _fills_list(function)
+    return first is list.extend
 
 
 def _may_build_set(code: CodeType) -> bool:
@@ -212,42 +181,31 @@ def _may_build_set(code: CodeType) -> bool:
 def _may_read(code: CodeType) -> bool:
     """Return False if `code` has no possible reads. Disassembling it takes far longer."""
     names = (*code.co_names, *code.co_varnames, *code.co_cellvars, *code.co_freevars)
-    if any(name in names for name in _FUNCTIONS):
+    if "extend" in names:
         return True
     return dis.opmap["LIST_EXTEND"] in code.co_code[::2] or _ADD_IN_PLACE in code.co_code
 
 
-def _possible_reads(code: CodeType, has_alias: bool) -> dict[int, _Read]:
-    """Return each instruction that may read a set directly, by offset.
-
-    If `code` `has_alias` of such a function, or makes one, any of its calls may.
-    """
+def _possible_reads(code: CodeType) -> dict[int, _Read]:
+    """Return each instruction that may read a set directly, as its last operand, by offset."""
     steps = list(dis.get_instructions(code))
     # A call begins at the same place in the source as the name of its function.
     loads = (step for step in steps if step.opname.startswith("LOAD_") and type(step.argval) is str)
-    starts = {_start_of(step) for step in loads if step.argval in _FUNCTIONS}
-    called = {_start_of(step) for step in steps if step.opname in _BESIDE_ARGUMENTS}
-    has_alias = has_alias or not called.issuperset(starts)
-    reads = {}
+    starts = {_start_of(step) for step in loads if step.argval == "extend"}
+    calls = [step for step in steps if step.opname == "CALL" and step.argval]
+    if starts.issubset(map(_start_of, calls)):  # Otherwise it may have another name.
+        calls = [step for step in calls if _start_of(step) in starts]
+    sizes = {step.offset: step.argval + _BESIDE_ARGUMENTS for step in calls}
     for previous, step in pairwise(steps):
-        size = 0
         # After a jump, as in `names or []`, the operand may come from another instruction.
-        is_literal = previous.opname in _LITERALS and not step.is_jump_target
-        is_spread = has_alias and step.opname == "CALL_FUNCTION_EX"
-        if step.opname in _BESIDE_ARGUMENTS:
-            if step.argval and (has_alias or _start_of(step) in starts):
-                size = step.argval + _BESIDE_ARGUMENTS[step.opname]
-        elif is_spread:
-            size = 3 if step.arg == 0 else 4  # From Python 3.14 on, it always has keywords.
-        elif step.opname == "LIST_EXTEND" and not is_literal:
-            size = 1
-        elif (step.opname, step.argrepr) == ("BINARY_OP", "+=") and not is_literal:
-            size = 2
-        if size and (top := slots_in_use(code, step.offset)) is not None:
-            # With keywords it is the first argument, which follows the function and its `self`.
-            place = 2 if step.opname == "CALL_KW" or is_spread else size - 1
-            reads[step.offset] = _Read(size, place, top - size + place, is_spread)
-    return reads
+        if previous.opname in _LITERALS and not step.is_jump_target:
+            continue
+        if step.opname == "LIST_EXTEND":
+            sizes[step.offset] = 1
+        elif (step.opname, step.argrepr) == ("BINARY_OP", "+="):
+            sizes[step.offset] = 2
+    tops = {offset: slots_in_use(code, offset) for offset in sizes}
+    return {at: _Read(sizes[at], top - 1) for at, top in tops.items() if top is not None}
 
 
 def _start_of(step: dis.Instruction) -> object:

@@ -10,6 +10,7 @@ while a spawned node is up. The slot of a subclass always looks the method up af
 from __future__ import annotations
 
 import builtins
+import operator
 import sys
 import threading
 from collections.abc import Callable, Iterator
@@ -21,6 +22,7 @@ from typing import Any
 from happysim.sandbox.cpython import (
     LISTS_READ_SETS_DIRECTLY,
     PythonSlots,
+    RedirectedBuiltin,
     attribute_writer,
     hide_frames,
     is_in_c,
@@ -42,8 +44,6 @@ _FROZENSET_REPR = frozenset.__repr__
 _LIST_INIT = list.__init__
 # `frozendict` is new in Python 3.15.
 _DICTS = [kind for name, kind in vars(builtins).items() if name in ("dict", "frozendict")]
-# While this is entered, each call of `list` is ours, even one from C, as in `map(list, sets)`.
-_LIST_CALLS = PythonSlots([(list, "__init__")] if LISTS_READ_SETS_DIRECTLY else [])
 
 
 class Sorting:
@@ -145,6 +145,20 @@ def _fill_list(made: list[Any], /, *arguments: Any, **keywords: Any) -> None:
     _LIST_INIT(made, *arguments, **keywords)
 
 
+def _sorted(*arguments: Any, **keywords: Any) -> Any:
+    is_of_set = len(arguments) == 1 and type(arguments[0]) in _SETS
+    # Only the ties of a key show a program the order.
+    if is_of_set and (keywords.get("key") is not None or is_in_handler()):
+        arguments = (iter(arguments[0]),)
+    return _SORTED.real(*arguments, **keywords)
+
+
+def _iadd(first: Any, second: Any, /) -> Any:
+    if type(first) is list and type(second) in _SETS:
+        second = iter(second)
+    return _IADD.real(first, second)
+
+
 def _from_keys(real: Any, kind: type, keys: Any, value: Any = None, /) -> Any:
     _show_to_sandbox(keys)
     if getattr(type(keys), "__iter__", None) is _iterate:
@@ -194,8 +208,36 @@ if LISTS_READ_SETS_DIRECTLY:
     _METHODS[frozenset, "__repr__"] = _text
     # In `list(map(os.urandom, sizes))`, a sandbox must see the caller of `list`, not happysim.
     hide_frames(_fill_list)
+    hide_frames(_sorted)
+    hide_frames(_iadd)
+    _SORTED = RedirectedBuiltin(sorted, _sorted)
+    _IADD = RedirectedBuiltin(operator.iadd, _iadd)
 
 
+class _ListCalls:
+    """While this is entered, each call of `list`, `sorted` or `operator.iadd` is ours.
+
+    That includes one under another name, or from C, as in `map(list, sets)`.
+    """
+
+    def __init__(self) -> None:
+        self._lock = threading.RLock()
+        self._parts: list[PythonSlots | RedirectedBuiltin] = []
+        if LISTS_READ_SETS_DIRECTLY:
+            self._parts = [PythonSlots([(list, "__init__")]), _SORTED, _IADD]
+
+    def __enter__(self) -> None:
+        with self._lock:
+            for part in self._parts:
+                part.__enter__()
+
+    def __exit__(self, *error: object) -> None:
+        with self._lock:
+            for part in self._parts:
+                part.__exit__()
+
+
+_LIST_CALLS = _ListCalls()
 _DIRECT_READS = DirectReads(_before_direct_read)
 
 

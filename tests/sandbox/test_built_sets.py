@@ -10,7 +10,7 @@ import threading
 from collections import Counter, UserList, deque
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from functools import partial
+from functools import partial, reduce
 from typing import Any
 
 import pytest
@@ -99,11 +99,11 @@ def through_an_alias(words):
 
 BY_LENGTH = partial(sorted, key=len)
 READS = {
-    "partial": lambda words: BY_LENGTH(words),  # noqa: PLW0108
-    "own partial": lambda words: partial(sorted, key=len)(words),  # noqa: PLW0108
+    "partial": BY_LENGTH,
     "keywords": lambda words: sorted(words, **{"key": len}),  # noqa: PIE804
     "alias of extend": through_an_alias,
-    "iadd": lambda words: operator.iadd([], words),
+    "iadd": lambda words: reduce(operator.iadd, [words], []),
+    "mapped partial": lambda words: next(map(BY_LENGTH, [words])),
     "loop": looped,
     "pop": popped,
     "extend": extended,
@@ -319,10 +319,10 @@ def test_a_check_may_end_while_another_thread_begins_a_function(monkeypatch):
     reads._tool = shim_tool()
     find_reads = direct_set_reads._possible_reads
 
-    def end_meanwhile(found, has_alias):
+    def end_meanwhile(found):
         if found is code:
             reads.stop()
-        return find_reads(found, has_alias)
+        return find_reads(found)
 
     PATCHES.release(is_between_tests=False)
     monkeypatch.setattr(direct_set_reads, "_possible_reads", end_meanwhile)
