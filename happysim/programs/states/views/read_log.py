@@ -17,6 +17,7 @@ from happysim.programs.states.views.read_cache import Uncacheable, plain_copy
 from happysim.sandbox.type_calls import View
 
 _OF_ONE = {"len": "len({})", "bool": "bool({})", "str": "str({})", "repr": "repr({})", "iter": "{}"}
+_LOADS_OF_NAMES = ("LOAD_GLOBAL", "LOAD_ATTR", "LOAD_METHOD")
 
 
 class Source(NamedTuple):
@@ -98,15 +99,17 @@ def call_text(function: Callable[..., Any]) -> str:
 
 def _dotted_names(code: CodeType) -> list[str]:
     """Return the names that `code` uses, with each attribute joined to the name before it."""
-    instructions = dis.get_instructions(code)
-    global_names = {step.argval for step in instructions if step.opname == "LOAD_GLOBAL"}
     names: list[str] = []
-    for name in code.co_names:
-        if names and name not in global_names:
-            names[-1] += f".{name}"
+    is_after_name = False
+    for step in dis.get_instructions(code):
+        if step.opname not in _LOADS_OF_NAMES:
+            is_after_name = False
+        elif is_after_name and step.opname != "LOAD_GLOBAL":
+            names[-1] += f".{step.argval}"
         else:
-            names.append(name)
-    return names
+            names.append(step.argval)
+            is_after_name = True
+    return list(dict.fromkeys(names))
 
 
 def _items(value: Any) -> list[tuple[Any, Any]]:
