@@ -14,7 +14,7 @@ _BETWEEN_CALLBACKS = assumption(
     detail=Untried(BETWEEN_CALLBACKS),
 )
 _BETWEEN_LINES = assumption(
-    "properties saw no state in which two threads were preempted",
+    "properties saw no state in which a thread was preempted",
     "no states between lines",
     detail=Untried(TWO_PREEMPTIONS),
 )

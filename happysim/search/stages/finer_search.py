@@ -271,8 +271,6 @@ class FinerSearch:
     def _limits_text(self) -> str:
         """The `Holds.covers` of its proofs. A bug may need more than it has tried."""
         limits = [limit for option, limit in _LIMITS.items() if option in self._options]
-        if TWO_PREEMPTIONS in self._options:
-            limits[0] = "2 preemptions"
         return f"up to {' and '.join(limits)}" if limits else ""
 
     def _with_doubt(self, problem: str) -> Report:

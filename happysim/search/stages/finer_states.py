@@ -11,7 +11,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from happysim.model.note import info
+from happysim.model.note import assumption, info
 from happysim.model.program_form import (
     BETWEEN_CALLBACKS,
     EVERY_LINE,
@@ -48,9 +48,13 @@ _IS_BETWEEN_CALLBACKS = info(
     "this state lasts no time, but other tasks can see it; if only idle states count, pass "
     "between_callbacks=False to program"
 )
+_ONLY_AT_SWITCHES = assumption(
+    "this invariant is false halfway through a thread's update, so it was checked only while no "
+    "thread was preempted (preemptions=1 checks it then too)"
+)
 _IS_PREEMPTED = info(
-    "this run needs a second preemption; if the invariant need not hold while two threads are "
-    "halfway, pass preemptions=1 to program"
+    "no thread alone violates this invariant between two lines, so it was checked there too; if it "
+    "need not hold while a thread is preempted, pass preemptions=0 to program"
 )
 
 
@@ -139,21 +143,23 @@ class _Searches(NamedTuple):
         """Return `report` after a search in which two threads may be preempted at once.
 
         Many invariants are false halfway through one thread's update, as a sum is during a transfer
-        under a lock. So this is only for the proofs of those that no single thread can violate.
+        under a lock. So this is only for those that hold at each line of the runs without a
+        preemption. The second one only stops a thread for the invariant, so a proof names one.
         """
         bounds = self.limits.bounds
-        proved = [
-            prop for prop in report.verdicts if prop.sort is Sort.ALWAYS and report[prop].holds
-        ]
-        if not proved or is_final(report, bounds):
-            return without_search(report, proved, [TWO_PREEMPTIONS], bounds)
-        alone = self._search(report, proved, [*self.steps, EVERY_LINE])
+        invariants = (prop for prop in report.verdicts if prop.sort is Sort.ALWAYS)
+        properties = [prop for prop in invariants if not report[prop].broken]
+        if not properties or report.stopped is not None or is_final(report, bounds):
+            return without_search(report, properties, [TWO_PREEMPTIONS], bounds)
+        alone = self._search(report, properties, [*self.steps, EVERY_LINE])
         try:
             lines = alone.report(self.search, self.progress)
         except PropertyError:  # It cannot even read a state that is half made.
-            return report
+            return report.with_notes((prop, _ONLY_AT_SWITCHES) for prop in properties)
         report = alone.with_counts(lines)
         unbroken = [prop for prop, copy in alone.copies.items() if not lines[copy].broken]
+        others = (prop for prop in properties if prop not in unbroken)
+        report = report.with_notes((prop, _ONLY_AT_SWITCHES) for prop in others)
         if not unbroken or lines.stopped is not None:
             return without_search(report, unbroken, [TWO_PREEMPTIONS], bounds)
         together = self._search(report, unbroken, [*self.steps, TWO_PREEMPTIONS])

@@ -61,13 +61,29 @@ def is_conserved():
 def test_two_threads_inside_a_section_without_a_switch_point_are_found():
     verdict = check(invariant(is_exclusive, twice, export, False))
     assert verdict.broken
-    assert any("preemptions=1" in note for note in verdict.notes)
+    assert any("preemptions=0" in note for note in verdict.notes)
     assert check(verdict.of, by=replay(verdict.schedule)).broken
+
+
+def publishes_early(lock):
+    """It hands out a client that is only configured in the next line."""
+    if "client" not in counts:
+        counts["client"] = counts["unready"] = 1
+        counts["unready"] = 0
+    counts["used"] = 1
+
+
+def is_ready_if_used():
+    return not (counts.get("used") and counts["unready"])
+
+
+def test_what_another_thread_does_during_a_preemption_is_found():
+    assert check(invariant(is_ready_if_used, twice, publishes_early, False)).broken
 
 
 def test_a_lock_around_it_is_proved():
     verdict = check(invariant(is_exclusive, twice, export, True))
-    assert str(verdict) == "Holds (exhaustive, for up to 2 preemptions)"
+    assert str(verdict) == "Holds (exhaustive, for up to 1 preemption)"
 
 
 def test_a_written_number_of_preemptions_holds_for_every_run():
@@ -77,7 +93,8 @@ def test_a_written_number_of_preemptions_holds_for_every_run():
 @pytest.mark.parametrize("target", [(twice, transfer, True), (on_request,)], ids=["lock", "alone"])
 def test_an_update_that_is_half_made_accuses_nobody(target):
     verdict = check(invariant(is_conserved, *target))
-    assert str(verdict) == "Holds (exhaustive, for up to 1 preemption)"
+    assert verdict.holds
+    assert any("false halfway" in note for note in verdict.notes)
 
 
 def moves_a_key(lock):
