@@ -15,6 +15,7 @@ from types import CodeType, FrameType
 from typing import Any, TypeVar
 
 from happysim.sandbox.cpython import profiling
+from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.patching import PATCHES
 
@@ -117,7 +118,7 @@ def _claim_tool(name: str) -> int | None:
         if _MONITORING.get_tool(tool) is None:
             _MONITORING.use_tool_id(tool, name)
             # Finalizers still run after Python has cleared the globals of our callbacks.
-            atexit.register(_MONITORING.set_events, tool, 0)
+            sandboxed(None, atexit.register, _MONITORING.set_events, tool, 0)
             return tool
     return None
 

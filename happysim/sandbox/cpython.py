@@ -15,7 +15,7 @@ import types
 from builtins import id
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from functools import lru_cache
+from functools import cache, lru_cache
 from itertools import count
 from typing import Any
 
@@ -466,12 +466,14 @@ class RedirectedBuiltin:
         two_words = ctypes.c_void_p * 2
         self._words = memoryview(two_words()).cast("B")
         self._before = self._during = bytes(self._words)
+        self._hashes = _kept_hashes()
         if type(function) is not types.BuiltinFunctionType:
             return
         words = two_words.from_address(_id(function) + object.__basicsize__)
         if words[1] != _id(function.__self__):
             return
         self.real = _new_builtin(words[0], function.__self__, function.__module__)
+        _FIRST_HASHES[object.__hash__(function)] = _HASH_OF_BUILTIN(function)
         # A function whose first argument is a module is named and pickled as a global.
         kind = type("Module", (types.ModuleType,), {"__call__": staticmethod(ours)})
         module = kind(function.__module__)
@@ -495,12 +497,30 @@ class RedirectedBuiltin:
 
     def __enter__(self) -> None:
         self._depth += 1
+        self._hashes.__enter__()
         self._words[:] = self._during  # In one step, because other threads call the function.
 
     def __exit__(self, *error: object) -> None:
         self._depth -= 1
         if not self._depth:
             self._words[:] = self._before
+        self._hashes.__exit__()
+
+
+_HASH_OF_BUILTIN: Any = types.BuiltinFunctionType.__hash__
+# By the address of each redirected built-in: its hash, which follows from its C function.
+_FIRST_HASHES: dict[int, int] = {}
+
+
+@cache
+def _kept_hashes() -> PythonSlots:
+    """Return a context in which a redirected built-in is still found in a set or a dict."""
+
+    def first_hash(function: Any) -> int:
+        return _FIRST_HASHES.get(object.__hash__(function)) or int(_HASH_OF_BUILTIN(function))
+
+    attribute_writer(types.BuiltinFunctionType, "__hash__")(first_hash)
+    return PythonSlots([(types.BuiltinFunctionType, "__hash__")])
 
 
 def _pass_keywords_to(function: Any, definition: Any) -> None:

@@ -24,6 +24,8 @@ from happysim import (
     bfs,
     check,
     explore,
+    no_deadlock,
+    program,
     remote,
     simulate,
     spawn,
@@ -476,3 +478,12 @@ def test_objects_without_an_order_make_a_sample_that_says_where():
     assert gate.passes(report, prop)
     assert any("test_built_sets.py, line" in note for note in report.notes)
     assert check(prop.over(drawer, takes_first=False), by=bfs()).exhaustive
+
+
+def test_a_built_in_keeps_its_place_in_a_table():
+    table = {sorted: 1, operator.iadd: 2, hash: 3, len: 4}
+
+    async def main():
+        assert [table[function] for function in (sorted, operator.iadd, hash, len)] == [1, 2, 3, 4]
+
+    assert check(no_deadlock(lambda: World.of(program("p", main))), by=bfs()).holds
