@@ -207,10 +207,14 @@ def test_only_a_property_that_sees_such_states_loses_its_proof_to_them():
     assert explore(scenario, exclusion(scenario), ends)[ends].holds
 
 
-@pytest.mark.parametrize(("count", "is_met"), [(2, True), (3, False)])
-def test_a_goal_of_liveness_may_be_met_there(count, is_met):
-    verdict = check(eventually(alone(together))(lambda world: count_in(world) == count))
-    assert (verdict.holds, verdict.broken) == (is_met, not is_met)
+def test_a_goal_of_liveness_that_is_met_only_there_needs_the_option_that_its_failure_names():
+    def both_enter(**options):
+        return eventually(alone(together, **options))(lambda world: count_in(world) == 2)
+
+    verdict = check(both_enter())
+    assert verdict.broken
+    assert any("between_callbacks=True" in note for note in verdict.notes)
+    assert check(both_enter(between_callbacks=True)).holds
 
 
 def test_a_property_of_the_tasks_sees_it():

@@ -16,7 +16,7 @@ import sys
 import threading
 from builtins import id
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextvars import copy_context
 from functools import lru_cache, partial
 from itertools import count
@@ -126,6 +126,8 @@ class ThreadScheduler:
         # The same for all other exceptions.
         self.unread: list[Any] = []
         self.races = JobRaces()
+        # See `Locks.held`, which sets it.
+        self.held_locks: Mapping[Any, tuple[int, int]] = {}
         # How many preemptions between lines were used, and how many default thread names were made.
         self.preemptions = self.named = 0
         self.hashes = count(1)
@@ -474,7 +476,8 @@ class ThreadScheduler:
     def _pausable(self, may_be_aside: bool = True) -> ProgramThread:
         """Return the running thread. Reject or restart the run if that thread cannot pause here."""
         loop, me = self.loop, self.current
-        if loop.is_over or loop.aborted_by:
+        is_property = loop.scheduler is UNSCHEDULED and me is None and not loop.is_over
+        if (loop.is_over or loop.aborted_by) and not is_property:
             if me is not None:
                 me.strand.pause()  # until the run is closed, when its unwinding has no effects
             raise Gone
@@ -608,16 +611,37 @@ class ThreadScheduler:
 
     def _may_preempt(self) -> bool:
         """Return whether something else could run, and the running code is scheduled."""
-        if self.loop.is_over or not (self._has_other_work() or self._shows_every_line()):
+        if self.loop.is_over or not self._is_worth_a_stop():
             return False
         return not any(is_free(each) and not _is_container_method(each) for each in callers())
 
-    def _shows_every_line(self) -> bool:
+    def _is_worth_a_stop(self) -> bool:
+        """Return whether another thread, or a search of `finer_states.py`, can use a pause."""
         loop = self.loop
-        is_scheduled = loop.scheduler is not UNSCHEDULED and not loop.aborted_by
-        return is_scheduled and self._is_by_default and EVERY_LINE in loop.config.finer_options
+        if not (self._is_by_default and EVERY_LINE in loop.config.finer_options):
+            return self._has_other_work()
+        # It asks what one thread does alone, and a thread that sleeps with a lock is at work too.
+        has_rival = any(
+            thread.timer and thread.is_ready is _never for thread in self._lock_holders()
+        )
+        return loop.scheduler is not UNSCHEDULED and not (loop.aborted_by or has_rival)
+
+    def _lock_holders(self) -> list[ProgramThread]:
+        owners = {number for number, _ in self.held_locks.values()}
+        return [thread for thread in self.all if thread.number in owners]
+
+    def _is_half_made(self) -> bool:
+        """Return whether a second preemption would show an update that a lock protects.
+
+        Only a race may have led to it, so no earlier search has shown it. But if the thread that
+        was preempted first has a lock too, these may be two locks for the same data.
+        """
+        holders = self._lock_holders()
+        return self.current in holders and all(thread.traced is None for thread in holders)
 
     def _chooses_preemption(self) -> bool:
+        if self._is_by_default and self.preemptions and self._is_half_made():
+            return False
         if self.loop.scheduler.choose((NEXT_LINE, PREEMPTED)) == NEXT_LINE:
             return False
         self.preemptions += 1

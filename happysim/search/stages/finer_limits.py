@@ -9,13 +9,7 @@ from dataclasses import fields, is_dataclass, replace
 from typing import Any
 
 from happysim.search.stages.checkpoints import without_checkpoint
-from happysim.spec.budget import (
-    SECOND,
-    Budget,
-    FinalBudget,
-    Reserve,
-    follow_up_budget,
-)
+from happysim.spec.budget import SECOND, Budget, FinalBudget, Reserve, follow_up_budget
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report

@@ -23,17 +23,10 @@ from happysim.model.program_form import (
 from happysim.sandbox.watchdog import Hang, Stall
 from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.programs.endless_runs import Search, endless_run
-from happysim.search.stages.finer_limits import (
-    FinerLimits,
-)
+from happysim.search.stages.finer_limits import FinerLimits
 from happysim.search.stages.past_exceptions import exception_in, without_proofs
-from happysim.spec.budget import (
-    BudgetSample,
-)
-from happysim.spec.finer_scenario import (
-    finer_options_in,
-    with_finer_steps,
-)
+from happysim.spec.budget import BudgetSample
+from happysim.spec.finer_scenario import finer_options_in, with_finer_steps
 from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.missing_proof import MissingProof, Remedy
 from happysim.spec.policy import announcer_of, capabilities

@@ -12,34 +12,20 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from happysim.model.note import assumption, info
-from happysim.model.program_form import (
-    BETWEEN_CALLBACKS,
-    EVERY_LINE,
-    FINER_STATES,
-    TWO_PREEMPTIONS,
-    Untried,
-)
+from happysim.model.program_form import BETWEEN_CALLBACKS, EVERY_LINE, TWO_PREEMPTIONS, Untried
 from happysim.search.checked_search import Progress
 from happysim.search.programs.endless_runs import Search
-from happysim.search.stages.finer_limits import (
-    SHARE_OF_STATES,
-    FinerLimits,
-)
+from happysim.search.stages.finer_limits import SHARE_OF_STATES, FinerLimits
 from happysim.search.stages.finer_search import (
     FinerSearch,
     is_final,
     is_open,
     needs_all_runs,
-    untried_in,
     without_search,
 )
-from happysim.search.stages.past_exceptions import exception_in
 from happysim.search.vacuity.sources import attributes_read_by, is_users
 from happysim.search.verdict_run import run_of
-from happysim.spec.finer_scenario import (
-    finer_options,
-    is_between_callbacks,
-)
+from happysim.spec.finer_scenario import finer_options, is_between_callbacks
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Verdict
@@ -48,9 +34,12 @@ _IS_BETWEEN_CALLBACKS = info(
     "this state lasts no time, but other tasks can see it; if only idle states count, pass "
     "between_callbacks=False to program"
 )
+_MAY_BE_BRIEF = info(
+    "if the goal is met only at an await that takes no time, pass between_callbacks=True to program"
+)
 _ONLY_AT_SWITCHES = assumption(
-    "this invariant is false halfway through a thread's update, so it was checked only while no "
-    "thread was preempted (preemptions=1 checks it then too)"
+    "this invariant is false or unreadable halfway through a thread's update, so it was checked "
+    "only while no thread was preempted (preemptions=1 checks it then too)"
 )
 _IS_PREEMPTED = info(
     "no thread alone violates this invariant between two lines, so it was checked there too; if it "
@@ -86,9 +75,12 @@ def with_finer_states_tried(
     """
     searches = _Searches(steps, limits, progress, search)
     if BETWEEN_CALLBACKS in untried:
-        report = searches.with_brief_goals(searches.between_callbacks(report))
+        report = searches.between_callbacks(report)
+        missed = (prop for prop, verdict in report.verdicts.items() if _misses_goal(verdict))
+        report = report.with_notes((prop, _MAY_BE_BRIEF) for prop in missed)
     if TWO_PREEMPTIONS in untried:
-        report = searches.between_lines(report)
+        invariants = (prop for prop in report.verdicts if prop.sort is Sort.ALWAYS)
+        report = searches.between_lines(report, [p for p in invariants if not report[p].broken])
     return report
 
 
@@ -122,40 +114,25 @@ class _Searches(NamedTuple):
         found = [prop for prop in properties if _ends_between_callbacks(report[prop])]
         return report.with_notes((prop, _IS_BETWEEN_CALLBACKS) for prop in found)
 
-    def with_brief_goals(self, report: Report) -> Report:
-        """Return `report` without the failures of liveness whose goal is met between callbacks."""
-        failed = [prop for prop, verdict in report.verdicts.items() if _misses_goal(verdict)]
-        if not failed or report.stopped not in (None, "done") or exception_in(report):
-            return report
-        finer = self._search(report, failed, [*self.steps, BETWEEN_CALLBACKS])
-        second = finer.report(self.search, self.progress)
-        met = {
-            prop: replace(second[copy], of=prop)
-            for prop, copy in finer.copies.items()
-            if second.stopped is None and not second[copy].broken
-        }
-        report = replace(finer.with_counts(second), verdicts={**report.verdicts, **met})
-        if missed := sorted(untried_in(second, second.verdicts) - FINER_STATES):
-            return without_search(report, list(met), missed, self.limits.bounds)
-        return report
-
-    def between_lines(self, report: Report) -> Report:
+    def between_lines(self, report: Report, properties: Sequence[Property]) -> Report:
         """Return `report` after a search in which two threads may be preempted at once.
 
         Many invariants are false halfway through one thread's update, as a sum is during a transfer
-        under a lock. So this is only for those that hold at each line of the runs without a
-        preemption. The second one only stops a thread for the invariant, so a proof names one.
+        under a lock. So this is only for the `properties` that hold at each line of the runs
+        without a preemption. The second one only stops a thread for them, so a proof names one.
         """
         bounds = self.limits.bounds
-        invariants = (prop for prop in report.verdicts if prop.sort is Sort.ALWAYS)
-        properties = [prop for prop in invariants if not report[prop].broken]
         if not properties or report.stopped is not None or is_final(report, bounds):
             return without_search(report, properties, [TWO_PREEMPTIONS], bounds)
         alone = self._search(report, properties, [*self.steps, EVERY_LINE])
         try:
             lines = alone.report(self.search, self.progress)
-        except PropertyError:  # It cannot even read a state that is half made.
-            return report.with_notes((prop, _ONLY_AT_SWITCHES) for prop in properties)
+        except PropertyError:  # One of them cannot even read a state that is half made.
+            if len(properties) == 1:
+                return report.with_notes([(properties[0], _ONLY_AT_SWITCHES)])
+            for prop in properties:
+                report = self.between_lines(report, [prop])
+            return report
         report = alone.with_counts(lines)
         unbroken = [prop for prop, copy in alone.copies.items() if not lines[copy].broken]
         others = (prop for prop in properties if prop not in unbroken)

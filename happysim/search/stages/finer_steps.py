@@ -54,12 +54,8 @@ from happysim.search.stages.finer_states import (
     sees_busy_states,
     with_finer_states_tried,
 )
-from happysim.spec.budget import (
-    Budget,
-)
-from happysim.spec.finer_scenario import (
-    finer_options,
-)
+from happysim.spec.budget import Budget
+from happysim.spec.finer_scenario import finer_options
 from happysim.spec.missing_proof import MissingProof, Remedy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report

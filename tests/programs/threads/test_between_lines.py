@@ -3,10 +3,11 @@
 import contextlib
 import queue
 import threading
+import time
 
 import pytest
 
-from happysim import World, always, check, program, replay
+from happysim import World, always, check, explore, program, replay
 
 pytestmark = pytest.mark.usefixtures("finer_steps")
 
@@ -94,7 +95,7 @@ def test_a_written_number_of_preemptions_holds_for_every_run():
 def test_an_update_that_is_half_made_accuses_nobody(target):
     verdict = check(invariant(is_conserved, *target))
     assert verdict.holds
-    assert any("false halfway" in note for note in verdict.notes)
+    assert any("halfway" in note for note in verdict.notes)
 
 
 def moves_a_key(lock):
@@ -105,3 +106,49 @@ def moves_a_key(lock):
 
 def test_nor_does_one_that_the_invariant_cannot_read():
     assert check(invariant(is_conserved, twice, moves_a_key, True)).holds
+
+
+def read_with_the_lock():
+    with LOCK:
+        return is_conserved()
+
+
+def exports_and_transfers(lock):
+    export(contextlib.nullcontext())
+    transfer(lock)
+
+
+def test_an_invariant_that_takes_a_lock_holds_and_hides_no_other_failure():
+    exclusive = invariant(is_exclusive, twice, exports_and_transfers, True)
+    getter = always(exclusive.scenario)(lambda world: world["p"].read(read_with_the_lock))
+    report = explore(exclusive.scenario, getter, exclusive)
+    assert [report[prop].broken for prop in (getter, exclusive)] == [False, True]
+
+
+def transfers_after_a_race(lock):
+    if "token" not in counts:
+        counts["token"] = counts.get("token", 0) + 1
+        if counts["token"] == 2:
+            transfer(lock)
+
+
+def test_an_update_that_only_a_harmless_race_reaches_accuses_nobody():
+    assert check(invariant(is_conserved, twice, transfers_after_a_race, True)).holds
+
+
+def test_two_locks_for_one_section_are_found():
+    assert check(invariant(is_exclusive, twice, lambda _: export(threading.Lock()), True)).broken
+
+
+def one_forgets_the_lock():
+    thread = threading.Thread(target=export, args=[contextlib.nullcontext()])
+    thread.start()
+    with LOCK:
+        counts["running"] += 1
+        time.sleep(0.01)
+        counts["running"] -= 1
+    thread.join()
+
+
+def test_a_thread_that_enters_while_the_holder_sleeps_is_found():
+    assert check(invariant(is_exclusive, one_forgets_the_lock)).broken
