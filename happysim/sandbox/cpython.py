@@ -418,12 +418,11 @@ class PythonSlots:
     """A context manager in which classes written in C look up special methods, as others do.
 
     `methods` are pairs of a class and a name. A slot is skipped if its memory layout is not the
-    expected one.
+    expected one. It takes no lock, because inside a program that would be a switch point.
     """
 
     def __init__(self, methods: Iterable[tuple[type, str]]) -> None:
         self._depth = 0
-        self._lock = threading.RLock()
         # Each slot, with its real function and the one that looks the method up.
         self._slots: list[tuple[ctypes.c_void_p, int | None, int | None]] = []
         for kind, name in methods:
@@ -439,17 +438,15 @@ class PythonSlots:
                 self._slots.append((fast_path, fast_path.value, None))
 
     def __enter__(self) -> None:
-        with self._lock:
-            self._depth += 1
-            for slot, _, in_python in self._slots:
-                slot.value = in_python
+        self._depth += 1
+        for slot, _, in_python in self._slots:
+            slot.value = in_python
 
     def __exit__(self, *error: object) -> None:
-        with self._lock:
-            self._depth -= 1
-            if not self._depth:
-                for slot, real, _ in self._slots:
-                    slot.value = real
+        self._depth -= 1
+        if not self._depth:
+            for slot, real, _ in self._slots:
+                slot.value = real
 
 
 class RedirectedBuiltin:
