@@ -7,6 +7,7 @@ import signal
 import subprocess
 import sys
 import time
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -127,7 +128,7 @@ def test_a_capped_block_keeps_the_time_limit_around_it():
 def test_a_cap_does_not_keep_a_block_from_restoring_its_state(manager, is_inside):
     class Garbage:
         # Like a large search, it is freed without running Python code. The next poll ends that.
-        __del__ = ctypes.PyDLL(None).pause
+        __del__ = staticmethod(partial(ctypes.PyDLL(None).sleep, 2))
 
     def search():
         garbage = Garbage()  # noqa: F841 - it is freed at the return
