@@ -247,6 +247,12 @@ def is_at_loop(code: types.CodeType, offset: int) -> bool:
     return code.co_code[offset] == dis.opmap["GET_ITER"]
 
 
+def is_at_method_call(frame: types.FrameType) -> bool:
+    """Return whether `frame` is looking up a method only to call it, from Python 3.12 on."""
+    code = frame.f_code.co_code
+    return code[frame.f_lasti] == dis.opmap["LOAD_ATTR"] and bool(code[frame.f_lasti + 1] & 1)
+
+
 def set_handled(error: BaseException | None) -> None:
     """Make `error` the exception that is being handled, until the current `except` block ends."""
     _SET_HANDLED(ctypes.py_object(error))
@@ -476,10 +482,8 @@ class RedirectedBuiltin:
         module = kind(function.__module__)
         definition = (ctypes.c_void_p * 4)()
         ctypes.memmove(definition, words[0] or 0, ctypes.sizeof(definition))
-        if (
-            ctypes.c_int.from_buffer(definition, 2 * ctypes.sizeof(ctypes.c_void_p)).value
-            == _METH_O
-        ):
+        convention = ctypes.c_int.from_buffer(definition, 2 * ctypes.sizeof(ctypes.c_void_p))
+        if convention.value == _METH_O:
             call = ctypes.pythonapi["PyObject_CallOneArg"]
         else:
             call = ctypes.pythonapi["PyObject_Vectorcall"]
@@ -526,9 +530,8 @@ def _pass_keywords_to(function: Any, definition: Any) -> None:
     The real C function ignores the further argument, if it takes no keywords.
     """
     definition[2] = _METH_FASTCALL_WITH_KEYWORDS
-    _word_of(function, _VECTORCALL_OF_BUILTIN).value = _word_of(
-        sorted, _VECTORCALL_OF_BUILTIN
-    ).value
+    with_keywords = _word_of(sorted, _VECTORCALL_OF_BUILTIN)
+    _word_of(function, _VECTORCALL_OF_BUILTIN).value = with_keywords.value
 
 
 def _word_of(kind: object, word: int) -> ctypes.c_void_p:

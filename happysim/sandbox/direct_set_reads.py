@@ -1,9 +1,8 @@
 """Finds the reads of a set that call none of its methods.
 
 From Python 3.13 on, a list copies the table of a set directly: in `[*a_set]`, `f(1, *a_set)`,
-`a_list += a_set` and `extend`. So `sys.monitoring` stops before those
-instructions, and their operands are read. Other instructions, and code that has none of these, run
-at full speed.
+`a_list += a_set` and `extend`. So `sys.monitoring` stops before those instructions, and their
+operands are read. Other instructions, and code that has none of these, run at full speed.
 
 A stop takes as long as a short handler. So an instruction is dropped when it reads anything but a
 set, until a handler builds or reads one. From then on all are observed.

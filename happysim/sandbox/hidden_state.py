@@ -100,7 +100,8 @@ class HiddenState:
         unwatched: Names the state that handlers can reach but that is not compared, such as that
             of compiled code.
         library_places: The suspects that are variables of a library.
-        gap: Why the state of a library prevents a proof, or "".
+        set_readers: The `Walk.set_readers` of the handlers.
+        gap: Why this state prevents a proof, or "".
         may_miss_calls: Whether handlers have a way to call functions that no code names, which
             only an observer sees.
     """
@@ -118,6 +119,7 @@ class HiddenState:
         self.guards_steps = False
         self.unwatched: set[str] = set()
         self.library_places: set[Place] = set()
+        self.set_readers: set[str] = set()
         self.gap = ""
         self.suspects = SuspectState(ownership)
         self.ownership = ownership
@@ -219,7 +221,7 @@ class HiddenState:
         self._calls += 1
         if self._is_quick:
             return
-        if self.suspects.may_have_brief_change():
+        if self.suspects.count_call():
             sandboxed(None, self.suspects.note_brief_change)
         if self._calls >= self._next_comparison:
             self._next_comparison = self._calls + 1 + int(self._calls * _INTERVAL)
@@ -317,6 +319,7 @@ class HiddenState:
         for walk in walks.values():
             self._visited |= walk.visited
             self.unwatched |= walk.unwatched
+            self.set_readers |= walk.set_readers
             self._watch_library(walk.library_places)
 
     def _record(self, variable: _Watched) -> None:

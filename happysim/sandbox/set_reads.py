@@ -15,8 +15,8 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import partial
-from types import FrameType
+from functools import partial, update_wrapper
+from types import FrameType, MethodType
 from typing import Any
 
 from happysim.sandbox.cpython import (
@@ -25,6 +25,7 @@ from happysim.sandbox.cpython import (
     RedirectedBuiltin,
     attribute_writer,
     hide_frames,
+    is_at_method_call,
     is_in_c,
 )
 from happysim.sandbox.direct_set_reads import DirectReads, is_in_handler
@@ -42,6 +43,7 @@ _SET_POP = set.pop
 _SET_REPR = set.__repr__
 _FROZENSET_REPR = frozenset.__repr__
 _LIST_INIT = list.__init__
+_LIST_EXTEND: Any = list.extend
 # `frozendict` is new in Python 3.15.
 _DICTS = [kind for name, kind in vars(builtins).items() if name in ("dict", "frozendict")]
 
@@ -159,6 +161,26 @@ def _iadd(first: Any, second: Any, /) -> Any:
     return _IADD.real(first, second)
 
 
+def _extend(items: list[Any], added: Any, /) -> None:
+    _LIST_EXTEND(items, iter(added) if type(added) in _SETS else added)
+
+
+class _ExtendLookup:
+    """Stands for `list.extend`, and gives `_extend` to checked code that takes it as a value.
+
+    A call on the spot gets the real method, because `DirectReads` sees its operands.
+    """
+
+    def __init__(self) -> None:
+        # It calls through C, so that a paused thread is known to have operands that no frame shows.
+        self._method = update_wrapper(partial(operator.call, _extend), _LIST_EXTEND, updated=())
+
+    def __get__(self, items: list[Any] | None, kind: type | None = None) -> Any:
+        if (here.sandbox is None and not here.sorts_sets) or is_at_method_call(sys._getframe(1)):
+            return _LIST_EXTEND.__get__(items, kind)
+        return _extend if items is None else MethodType(self._method, items)
+
+
 def _from_keys(real: Any, kind: type, keys: Any, value: Any = None, /) -> Any:
     _show_to_sandbox(keys)
     if getattr(type(keys), "__iter__", None) is _iterate:
@@ -204,12 +226,15 @@ for _kind in _DICTS:
     _METHODS[_kind, "fromkeys"] = classmethod(partial(_from_keys, vars(_kind)["fromkeys"]))
 if LISTS_READ_SETS_DIRECTLY:
     _METHODS[list, "__init__"] = _fill_list
+    _METHODS[list, "extend"] = _ExtendLookup()
     _METHODS[set, "__repr__"] = _text
     _METHODS[frozenset, "__repr__"] = _text
     # In `list(map(os.urandom, sizes))`, a sandbox must see the caller of `list`, not happysim.
     hide_frames(_fill_list)
     hide_frames(_sorted)
     hide_frames(_iadd)
+    hide_frames(_extend)
+    _extend.__name__ = "extend"
     _SORTED = RedirectedBuiltin(sorted, _sorted)
     _IADD = RedirectedBuiltin(operator.iadd, _iadd)
 

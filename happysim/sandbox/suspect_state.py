@@ -56,11 +56,9 @@ _VERSIONS_MAX = 8
 # one. A cache changes all the time, and must leave versions for other objects.
 _CHANGES_OF_PART_MAX = 4
 _BRIEF_VERSIONS_MAX = 12
-# A part that keeps growing beyond so many items is a cache or a log, and is compared no more.
-_GROWN_ITEMS_MAX = 256
-# The items that may be compared for that: about 0.1 s of work, and a few more with each call.
-_FIRST_WORK = 1_000_000
-_WORK_PER_CALL = 32
+# The items that may be compared for that: about 0.3 s of work, and a few more with each call.
+_FIRST_WORK = 5_000_000
+_WORK_PER_CALL = 128
 # The items that may be put back for the repeated calls with one version, about 0.1 s of work.
 _RESTORED_ITEMS_MAX = 2_000_000
 # The newest protocol under which buffers give their data as plain bytes.
@@ -216,6 +214,17 @@ class _Version:
     def changed(self) -> list[_Part]:
         return [part for part in self.parts if part.has_changed()]
 
+    def update(self, changed: Collection[_Look], dropped: Collection[Place]) -> None:
+        """Read the parts in `changed` again, with their new objects. Forget those of `dropped`."""
+        self.parts = [part for part in self.parts if part.place not in dropped]
+        for at, part in enumerate(list(self.parts)):
+            if part.read in changed:
+                contents = part.read()
+                self.parts[at] = part._replace(contents=contents)
+                if not part.is_copied:
+                    self.add_objects(part.place, contents)
+        self.size = sum(map(_size_of, self.parts))
+
     def restore(self) -> None:
         # The methods of a container that is put back may change later parts, its attributes.
         for part in self.parts:
@@ -246,9 +255,9 @@ class SuspectState:
         self._first = _Version(ownership)
         self._later: list[_Version] = []
         self._changed: set[Place] = set()
-        # The parts that are compared after each call, with their latest contents and total size.
-        self._followed: list[_Part] = []
-        self._followed_size = 0
+        # The parts that are compared after each call, with their latest contents.
+        self._followed = _Version(ownership)
+        self._has_skipped_call = False
         self._changes_of = Counter[_Look]()
         self._brief_versions = 0
         # The variables that have had a value which is in no version.
@@ -276,23 +285,31 @@ class SuspectState:
         If it `is_of_library`, `note_brief_change` compares it too.
         """
         self._variables.append((place, look))
-        known = len(self._first.parts)
-        size = self._first.size
         for version in (self._first, *self._later):
             version.add(place, look)
-        if is_of_library and self._first.size - size <= _SMALL_ITEMS_MAX:
-            self._followed += self._first.parts[known:]
-            self._followed_size += self._first.size - size
+        if is_of_library:
+            self._followed.add(place, look)
 
-    def may_have_brief_change(self) -> bool:
-        """Count a call of a handler. Return whether `note_brief_change` is affordable after it."""
+    def count_call(self) -> bool:
+        """Count a call of a handler. Return whether `note_brief_change` is to follow it."""
         self._work += _WORK_PER_CALL
-        return 0 < self._followed_size <= self._work
+        is_affordable = self._followed.size <= self._work
+        self._has_skipped_call |= not is_affordable
+        return is_affordable and bool(self._followed.parts)
+
+    def uncompared_place(self) -> Place | None:
+        """Return the largest variable of a library, if a brief change may have gone unseen."""
+        if self._followed.is_complete and not self._has_skipped_call:
+            return None
+        sizes = Counter[Place]()
+        for part in self._followed.parts:
+            sizes[part.place] += _size_of(part)
+        return max(sorted(sizes), key=sizes.__getitem__, default=None)
 
     def note_brief_change(self) -> None:
         """Record the present version if a part of a library has changed, and seldom did before."""
-        self._work -= self._followed_size
-        changed = {part.read: part for part in self._followed if part.has_changed()}
+        self._work -= self._followed.size
+        changed = {part.read: part for part in self._followed.changed()}
         if not changed:
             return
         self._changed.update(part.place for part in changed.values())
@@ -304,20 +321,7 @@ class SuspectState:
         else:
             overwritten = (part for part in changed.values() if not part.has_kept_all())
             self._missed.update(part.place for part in overwritten)
-        self._followed = list(self._still_followed(changed.keys()))
-        self._followed_size = sum(map(_size_of, self._followed))
-
-    def _still_followed(self, changed: Collection[_Look]) -> Iterator[_Part]:
-        """Yield the parts that are worth comparing, with new contents for those in `changed`."""
-        for part in self._followed:
-            if part.read not in changed:
-                yield part
-                continue
-            contents = part.read()
-            is_busy = self._changes_of[part.read] > _CHANGES_OF_PART_MAX
-            is_large_cache = is_busy and len(contents) > _GROWN_ITEMS_MAX
-            if not (is_large_cache or part.place in self._missed):
-                yield part._replace(contents=contents)
+        self._followed.update(changed.keys(), self._missed)
 
     def note_version(self) -> None:
         """Record the present version, if it is new and that takes little time."""
@@ -343,7 +347,7 @@ class SuspectState:
         """Make each of `calls` with each version, and then leave the state as it is now.
 
         Raise the first error that a call returns. Return the variables whose earlier versions could
-        not be tried.
+        not be tried with all of them.
         """
         if older_threads(self._ownership):  # Their writes would be lost.
             return []
@@ -352,10 +356,14 @@ class SuspectState:
         with self._kept() as last:
             for version in (last, self._first, *self._later):
                 if not version.is_complete:
+                    untried.update(changed)
                     continue
                 version.restore()
                 untried.update(part.place for part in version.changed())
-                for make_call in calls[: _RESTORED_ITEMS_MAX // (version.size + 1)]:
+                affordable = calls[: _RESTORED_ITEMS_MAX // (version.size + 1)]
+                if len(affordable) < len(calls):
+                    untried.update(changed)
+                for make_call in affordable:
                     version.restore()
                     try:
                         error = make_call()

@@ -52,6 +52,7 @@ class Remedy(enum.StrEnum):
     LIMIT_GROWTH = "limit growth"
     LIMIT_OR_RANK = "limit or rank"
     LIMIT_RESENDS = "limit resends"
+    EXEMPT_UPDATES = "exempt updates"
     SHRINK = "shrink"
     LIFT_BUDGET = "lift budget"
     MORE_RUNS = "more runs"
@@ -65,6 +66,7 @@ _ADVICE = {
         "ballot, give the property view=by_rank(...) instead"
     ),
     Remedy.LIMIT_RESENDS: "for a proof, let the sender give up after a few attempts",
+    Remedy.EXEMPT_UPDATES: "for a proof, let it hold then too, as with `lock.locked() or ...`",
     Remedy.SHRINK: "for a proof, use fewer nodes, faults or operations",
     Remedy.LIFT_BUDGET: "{prefix}budget=none lets it finish",
     Remedy.MORE_RUNS: "{prefix}for=10m makes more runs",

@@ -53,6 +53,11 @@ class KeptRuns(list[_T]):
         super().__init__()
         self.room = room
 
+    @property
+    def is_full(self) -> bool:
+        """Whether later runs are not kept."""
+        return len(self) >= self.room
+
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle as empty, because another process has its own state."""
         return KeptRuns, (self.room,)

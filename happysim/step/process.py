@@ -93,7 +93,7 @@ class NodeProcess(NodeFaults):
     def steps_of(self, state: NodeState, action: Action) -> list[str]:
         """Return the text of each step of `action` that its guard allows in `state`."""
         steps = enabled_steps(self, action, state)
-        if len(self.guard_runs) < self.guard_runs.room:
+        if not self.guard_runs.is_full:
             self.guard_runs.append((state, action.name, steps))
         return list(steps)
 
@@ -214,7 +214,7 @@ class NodeProcess(NodeFaults):
                 self.first_runs.append(
                     FirstRun(state, event, name, picks, _whole(run.outcome, state))
                 )
-        if len(self.later_runs) < self.later_runs.room and self._calls[name] > CHECKED_FIRST:
+        if not self.later_runs.is_full and self._calls[name] > CHECKED_FIRST:
             self.later_runs.append(FirstRun(state, event, name, picks, run.outcome))
         if event.kind == "act" and run.outcome is not DISABLED:
             self._actions_taken.add(name)  # A verdict warns of actions that were never taken.

@@ -574,6 +574,8 @@ def test_an_unhashable_object_is_named_with_its_line() -> None:
         (("asyncio:nothing",), {}, "was not found"),
         ((two_timers, 1), {}, "missing a required argument: 'second'"),
         ((beats,), {"cancels": -1}, "cancels=-1"),
+        ((beats,), {"between_callbacks": "no"}, "between_callbacks='no'; expected True or False"),
+        ((beats,), {"daemon": "no"}, "daemon='no'; expected True or False"),
         ((beats,), {"slow": "very"}, "slow"),
     ],
 )

@@ -99,8 +99,32 @@ def through_an_alias(words):
     return listed
 
 
+def passed_on(use):
+    def read(words):
+        listed = []
+        use(listed, words)
+        return listed
+
+    return read
+
+
+def called(function, *arguments):
+    function(*arguments)
+
+
+VALUES_OF_EXTEND = {
+    "callback": passed_on(lambda listed, words: called(listed.extend, words)),
+    "unbound": passed_on(lambda listed, words: called(list.extend, listed, words)),
+    "mapped extend": passed_on(lambda listed, words: next(map(listed.extend, [words]))),
+    "by name": passed_on(lambda listed, words: getattr(listed, "EXTEND".lower())(words)),
+    "method caller": passed_on(
+        lambda listed, words: operator.methodcaller("extend", words)(listed)
+    ),
+    "spread": passed_on(lambda listed, words: listed.extend(*[words])),
+}
 BY_LENGTH = partial(sorted, key=len)
 READS = {
+    **VALUES_OF_EXTEND,
     "partial": BY_LENGTH,
     "keywords": lambda words: sorted(words, **{"key": len}),  # noqa: PIE804
     "alias of extend": through_an_alias,
@@ -487,3 +511,43 @@ def test_a_built_in_keeps_its_place_in_a_table():
         assert [table[function] for function in (sorted, operator.iadd, hash, len)] == [1, 2, 3, 4]
 
     assert check(no_deadlock(lambda: World.of(program("p", main))), by=bfs()).holds
+
+
+@pytest.mark.usefixtures("finer_steps")
+@pytest.mark.parametrize("read", VALUES_OF_EXTEND.values(), ids=VALUES_OF_EXTEND)
+def test_a_program_that_passes_extend_on_is_only_proved_without_a_set(read):
+    def verdict_with(kind):
+        async def main():
+            assert len(read(kind(WORDS))) == len(WORDS)
+
+        return check(no_deadlock(lambda: World.of(program("p", main))), by=bfs())
+
+    assert verdict_with(set).is_sampled
+    assert verdict_with(tuple).holds
+
+
+def test_extend_is_still_a_method_of_its_list():
+    def is_method(world):
+        listed = []
+        method = listed.extend
+        names = method.__name__, list.extend.__name__
+        return method == listed.extend and method.__self__ is listed and set(names) == {"extend"}
+
+    assert check(always(reader)(is_method), by=bfs()).exhaustive
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "first"), [(list, "extend", [[]]), (set, "pop", []), (dict, "fromkeys", [])]
+)
+def test_a_method_that_was_looked_up_before_the_check_leaves_no_proof(owner, name, first):
+    PATCHES.release(is_between_tests=False)
+    methods = {"read": getattr(owner, name)}
+
+    class Dispatcher(Node):
+        @action
+        def read(self, host):
+            methods["read"](*map(list, first), set(WORDS))
+
+    verdict = check(always(lambda: World.of(Dispatcher("a")))(lambda world: True), by=bfs())
+    assert verdict.is_sampled
+    assert f"`{owner.__name__}.{name}`" in verdict.reason

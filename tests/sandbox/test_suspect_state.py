@@ -388,6 +388,71 @@ def test_a_flag_in_a_table_that_keeps_growing_leaves_no_proof(library):
     assert check_with(write, lambda: not library.OWNERS.get("is_locked"), steps=40).is_sampled
 
 
+def is_caught(write, read, **options):
+    """Return whether the check that `reads_true` raises an error, or at least gives no proof."""
+    try:
+        return not check_with(write, read, **options).holds
+    except DeterminismError:
+        return True
+
+
+@pytest.mark.parametrize("size", [300, 3000, 30_000])
+@pytest.mark.parametrize("grows", [False, True])
+def test_a_brief_entry_in_a_large_table_leaves_no_proof(library, size, grows):
+    library.OWNERS.update(dict.fromkeys(range(-size, 0)))
+
+    def write(step):
+        if grows:
+            library.OWNERS[step] = True
+        if step == 333:
+            library.OWNERS["is_locked"] = True
+        if step == 334:
+            del library.OWNERS["is_locked"]
+
+    assert is_caught(write, lambda: "is_locked" not in library.OWNERS, steps=400)
+
+
+def test_nor_does_a_brief_value_in_an_object_that_the_library_makes_later(library):
+    def write(step):
+        library.OWNERS.setdefault("a", {})["is_locked"] = step == 33
+
+    assert is_caught(write, lambda: not library.OWNERS.get("a", {}).get("is_locked"), steps=40)
+
+
+def test_nor_does_a_read_in_a_step_that_is_too_late_to_be_repeated(library):
+    class Counter(Node):
+        count: int = 0
+        is_fine: bool = True
+
+        @action(when=lambda self: self.count < 1500)
+        def work(self, host):
+            self.count += 1
+            self.is_fine = self.count < 1400 or library.is_claimed("a")
+
+    class Claimer(Node):
+        @action
+        def claim(self, host):
+            library.claim("a")
+
+    prop = always(lambda: World.of(Counter("a"), Claimer("b")))(lambda world: world["a"].is_fine)
+    assert not check(prop).holds
+
+
+def test_a_cache_that_grows_large_keeps_the_proof(library):
+    squares = library.Squares()
+    assert check_with(lambda step: squares.of(step), lambda: True, steps=400).holds  # noqa: PLW0108
+
+
+@pytest.mark.parametrize("value", [int, lambda: []], ids=["entries", "objects"])  # noqa: PIE807
+def test_a_table_that_is_too_large_to_compare_is_named_with_its_answer(library, value):
+    library.OWNERS.update((key, value()) for key in range(30_000))
+    design = (lambda step: None), (lambda: not library.is_claimed("a"))
+    verdict = check_with(*design, steps=400)
+    assert verdict.is_sampled
+    assert 'allows=["state:OWNERS"]' in verdict.reason
+    assert check_with(*design, steps=400, allows=["state:OWNERS"]).holds
+
+
 def test_a_cache_that_only_reorders_its_entries_keeps_the_proof(library):
     recent = library.Recent()
     verdict = check_with(

@@ -11,13 +11,14 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from happysim.model.note import assumption, info
+from happysim.model.note import info
 from happysim.model.program_form import BETWEEN_CALLBACKS, EVERY_LINE, TWO_PREEMPTIONS, Untried
 from happysim.search.checked_search import Progress
 from happysim.search.programs.endless_runs import Search
 from happysim.search.stages.finer_limits import SHARE_OF_STATES, FinerLimits
 from happysim.search.stages.finer_search import (
     FinerSearch,
+    as_samples,
     is_final,
     is_open,
     needs_all_runs,
@@ -26,6 +27,7 @@ from happysim.search.stages.finer_search import (
 from happysim.search.vacuity.sources import attributes_read_by, is_users
 from happysim.search.verdict_run import run_of
 from happysim.spec.finer_scenario import finer_options, is_between_callbacks
+from happysim.spec.missing_proof import MissingProof, Remedy
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Verdict
@@ -37,9 +39,10 @@ _IS_BETWEEN_CALLBACKS = info(
 _MAY_BE_BRIEF = info(
     "if the goal is met only at an await that takes no time, pass between_callbacks=True to program"
 )
-_ONLY_AT_SWITCHES = assumption(
+_FALSE_HALFWAY = MissingProof(
     "this invariant is false or unreadable halfway through a thread's update, so it was checked "
-    "only while no thread was preempted (preemptions=1 checks it then too)"
+    "only while no thread was preempted",
+    Remedy.EXEMPT_UPDATES,
 )
 _IS_PREEMPTED = info(
     "no thread alone violates this invariant between two lines, so it was checked there too; if it "
@@ -119,7 +122,8 @@ class _Searches(NamedTuple):
 
         Many invariants are false halfway through one thread's update, as a sum is during a transfer
         under a lock. So this is only for the `properties` that hold at each line of the runs
-        without a preemption. The second one only stops a thread for them, so a proof names one.
+        without a preemption, and the others pass as samples. The second preemption only stops a
+        thread for the invariant, so a proof names one.
         """
         bounds = self.limits.bounds
         if not properties or report.stopped is not None or is_final(report, bounds):
@@ -129,14 +133,14 @@ class _Searches(NamedTuple):
             lines = alone.report(self.search, self.progress)
         except PropertyError:  # One of them cannot even read a state that is half made.
             if len(properties) == 1:
-                return report.with_notes([(properties[0], _ONLY_AT_SWITCHES)])
+                return as_samples(report, properties, _FALSE_HALFWAY, bounds)
             for prop in properties:
                 report = self.between_lines(report, [prop])
             return report
         report = alone.with_counts(lines)
         unbroken = [prop for prop, copy in alone.copies.items() if not lines[copy].broken]
-        others = (prop for prop in properties if prop not in unbroken)
-        report = report.with_notes((prop, _ONLY_AT_SWITCHES) for prop in others)
+        others = [prop for prop in properties if prop not in unbroken]
+        report = as_samples(report, others, _FALSE_HALFWAY, bounds)
         if not unbroken or lines.stopped is not None:
             return without_search(report, unbroken, [TWO_PREEMPTIONS], bounds)
         together = self._search(report, unbroken, [*self.steps, TWO_PREEMPTIONS])

@@ -200,6 +200,7 @@ def _key(scenario: Scenario, tables: Tables) -> tuple[Any, ...]:
 
 def _repeat_steps(tables: Tables, hidden: HiddenState) -> None:
     _check_suspects(tables, hidden)
+    hidden.gap = hidden.gap or _unseen_in(hidden)
     if hidden.unwatched:
         for node in _versions_of_nodes(tables):
             node.confirm_first_runs(" or ".join(sorted(hidden.unwatched)))
@@ -212,7 +213,8 @@ def _check_suspects(tables: Tables, hidden: HiddenState) -> None:
 
     State that goes on changing is not a cache, and a longer run may depend on it. In an object
     that the user's code names, that is a doubt. In a library's own globals, which may well be
-    statistics, it only prevents a proof. So does an earlier version that cannot be tried.
+    statistics, it only prevents a proof. So does an earlier version that cannot be tried with
+    each step.
     """
     places = hidden.suspects.changed_places()
     if not places:
@@ -220,17 +222,41 @@ def _check_suspects(tables: Tables, hidden: HiddenState) -> None:
     nodes = list(_versions_of_nodes(tables))
     calls = [call for node in nodes for call in node.kept_calls(texts_of(places))]
     untried = hidden.suspects.repeat(calls)
+    if any(node.later_runs.is_full or node.guard_runs.is_full for node in nodes):
+        untried = places
     growing = hidden.suspects.growing_places(calls)
     for place in (*growing, *untried):
-        word = f"{ONE_PLACE}{hidden.name_of(place)}"
+        word = _waiver_of(place, hidden)
         verb = "keep changing" if place in growing else "change"
         text = f"handlers {verb} {place.text}, which the search does not save or restore"
         if place in growing and place not in hidden.library_places:
             answer = "keep it in a field, or adopt it"
             nodes[0].site.assumed.add(doubt(unexplored(text), answer, waiver=word))
         else:
-            advice = f'if no behaviour depends on it, write World.of(..., allows=["{word}"])'
-            hidden.gap = hidden.gap or sampled(f"{text}; {advice}")
+            hidden.gap = hidden.gap or _gap_unless(word, text)
+
+
+def _unseen_in(hidden: HiddenState) -> str:
+    """Return why the handlers may have depended on something that was not observed, or ""."""
+    if place := hidden.suspects.uncompared_place():
+        text = f"{place.text} is too large to be compared after each call of a handler"
+        return _gap_unless(_waiver_of(place, hidden), text)
+    if hidden.set_readers:
+        return sampled(
+            f"handlers use a stored `{min(hidden.set_readers)}`, which would not sort a set; "
+            "store a lambda that calls it"
+        )
+    return ""
+
+
+def _waiver_of(place: Place, hidden: HiddenState) -> str:
+    return f"{ONE_PLACE}{hidden.name_of(place)}"
+
+
+def _gap_unless(waiver: str, text: str) -> str:
+    return sampled(
+        f'{text}; if no behaviour depends on it, write World.of(..., allows=["{waiver}"])'
+    )
 
 
 def guard_each_step(scenario: Scenario, properties: Sequence[Property]) -> bool:

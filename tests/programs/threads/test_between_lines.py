@@ -94,8 +94,17 @@ def test_a_written_number_of_preemptions_holds_for_every_run():
 @pytest.mark.parametrize("target", [(twice, transfer, True), (on_request,)], ids=["lock", "alone"])
 def test_an_update_that_is_half_made_accuses_nobody(target):
     verdict = check(invariant(is_conserved, *target))
-    assert verdict.holds
+    assert verdict.is_sampled
     assert any("halfway" in note for note in verdict.notes)
+
+
+def test_it_is_proved_if_the_invariant_says_when_it_must_hold():
+    assert check(invariant(lambda: LOCK.locked() or is_conserved(), twice, transfer, True)).holds
+
+
+def test_a_race_beside_such_an_update_is_not_proved_absent():
+    both = invariant(lambda: is_exclusive() and is_conserved(), twice, exports_and_transfers, True)
+    assert not check(both).holds
 
 
 def moves_a_key(lock):
@@ -105,7 +114,7 @@ def moves_a_key(lock):
 
 
 def test_nor_does_one_that_the_invariant_cannot_read():
-    assert check(invariant(is_conserved, twice, moves_a_key, True)).holds
+    assert check(invariant(is_conserved, twice, moves_a_key, True)).is_sampled
 
 
 def read_with_the_lock():
@@ -118,7 +127,7 @@ def exports_and_transfers(lock):
     transfer(lock)
 
 
-def test_an_invariant_that_takes_a_lock_holds_and_hides_no_other_failure():
+def test_an_invariant_that_takes_a_lock_passes_and_hides_no_other_failure():
     exclusive = invariant(is_exclusive, twice, exports_and_transfers, True)
     getter = always(exclusive.scenario)(lambda world: world["p"].read(read_with_the_lock))
     report = explore(exclusive.scenario, getter, exclusive)
