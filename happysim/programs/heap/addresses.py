@@ -8,11 +8,13 @@ from hashlib import blake2b
 from typing import Any
 
 _DIGITS_MIN = 12
+_DIGITS_MAX = 15
 _RUN = b"0" * _DIGITS_MIN
 _AS_ZEROS = bytes.maketrans(b"123456789abcdef", b"0" * 15)
 _RUNS = re.compile(_RUN + b"0*")
-# Decimal or hexadecimal, with the widths that addresses have on 64-bit systems.
-_ADDRESS = re.compile(rb"(?<![0-9])[0-9]{14,15}(?![0-9])|(?<![0-9a-f])[0-9a-f]{12}(?![0-9a-f])")
+# Inside such a run: decimal or hexadecimal, with the widths that addresses have on 64-bit systems.
+# A longer number is matched whole, because that skips a large file of digits far sooner.
+_ADDRESS = re.compile(rb"[0-9]{14,}|\A[0-9a-f]{12}\Z")
 
 
 def without_addresses(encoding: bytes, objects: list[Any], known: dict[int, str]) -> bytes:
@@ -29,6 +31,8 @@ def without_addresses(encoding: bytes, objects: list[Any], known: dict[int, str]
 
     def replace(match: re.Match[bytes]) -> bytes:
         text = match[0]
+        if len(text) > _DIGITS_MAX:
+            return text
         address = int(text, 16 if len(text) == _DIGITS_MIN else 10)
         if address % 8:
             return text
