@@ -204,6 +204,12 @@ def global_names_in(code: types.CodeType) -> frozenset[str]:
     return frozenset(step.argval for step in named if step.opname.endswith(_OF_GLOBALS))
 
 
+def assigned_globals(code: types.CodeType) -> set[str]:
+    """Return the names of the globals that `code` itself assigns to."""
+    steps = dis.get_instructions(code) if dis.opmap["STORE_GLOBAL"] in code.co_code[::2] else ()
+    return {step.argval for step in steps if step.opname == "STORE_GLOBAL"}
+
+
 def closure_of(function: Any) -> dict[str, Any]:
     """Return the present values of the variables in the closure of `function`, by name."""
     found = {}

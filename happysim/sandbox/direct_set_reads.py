@@ -10,7 +10,9 @@ set, until a handler builds or reads one. From then on all are observed.
 
 from __future__ import annotations
 
+import collections
 import dis
+import graphlib
 import sys
 from collections.abc import Callable
 from itertools import pairwise
@@ -36,6 +38,9 @@ _LITERALS = ("LOAD_CONST", "LOAD_SMALL_INT", "BUILD_LIST", "BUILD_TUPLE", "BUILD
 _BUILDING_NAMES = frozenset({"set", "frozenset", "keys"})
 _BUILD_SET = dis.opmap["BUILD_SET"]
 _CHECKED = (Owner.USER, Owner.LIBRARY)
+# The files of the standard library that read their caller's collection into a list.
+_STANDARD_READERS = collections.__file__, graphlib.__file__
+LIST_EXTEND: Any = list.extend
 _ADD_IN_PLACE = next(
     bytes([step.opcode, step.arg or 0])
     for step in dis.get_instructions(compile("a += b", "<string>", "exec"))
@@ -134,6 +139,8 @@ class DirectReads:
             self._monitor(tool, code)
 
     def _is_observed(self, file: str) -> bool:
+        if file in _STANDARD_READERS:
+            return True
         return owner_of_file(file) in _CHECKED and (self._files is None or file in self._files)
 
     def _on_instruction(self, code: CodeType, offset: int) -> Any:
@@ -170,7 +177,7 @@ def _fills_list(first: Any) -> bool:
         return issubclass(type(first.__self__), list)
     if issubclass(type(first), list):
         return bool(type(first).__iadd__ is list.__iadd__)
-    return first is list.extend
+    return first is LIST_EXTEND
 
 
 def _may_build_set(code: CodeType) -> bool:

@@ -16,12 +16,13 @@ from types import CodeType, FrameType, FunctionType
 from typing import Any, NamedTuple, TypeVar
 
 from happysim.errors import DeterminismError
+from happysim.sandbox.cached_results import MutatedResults
 from happysim.sandbox.code_observer import CodeObserver
-from happysim.sandbox.cpython import ATOMS, nested_code
+from happysim.sandbox.cpython import ATOMS, assigned_globals, nested_code
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.named_places import (
     AttributeNames,
-    MutatedResults,
+    Cache,
     Walk,
     variables_held_by,
     variables_of_library,
@@ -51,7 +52,7 @@ _T = TypeVar("_T")
 # A version of the suspect state is recorded after some calls of handlers. Each interval is this
 # part of the calls so far, which makes about 50 comparisons in a million.
 _INTERVAL = 1 / 4
-# These libraries for values have large caches in their globals, and no other state.
+# These libraries for values have large caches in their globals, and otherwise only settings.
 _OF_VALUES = frozenset(
     {"attr", "attrs", "cryptography", "google", "msgspec", "numpy", "pydantic", "pydantic_core"}
 )
@@ -100,7 +101,7 @@ class HiddenState:
         unwatched: Names the state that handlers can reach but that is not compared, such as that
             of compiled code.
         library_places: The suspects that are variables of a library.
-        set_readers: The `Walk.set_readers` of the handlers.
+        set_readers: The `Walk.set_readers` of the handlers and properties.
         gap: Why this state prevents a proof, or "".
         may_miss_calls: Whether handlers have a way to call functions that no code names, which
             only an observer sees.
@@ -136,6 +137,8 @@ class HiddenState:
         self._watched: dict[tuple[Place, int], _Watched] = {}
         self._of_libraries: dict[tuple[str, int], Callable[[], Any]] = {}
         self._places: set[Place] = set()
+        self._of_properties: set[Place] = set()
+        self._packages_of_properties: set[str] = set()
         # Each variable that must not change, with its first summary.
         self._before: list[tuple[_Watched, Any]] = []
         # Those that are too large for that summary, each with a whole one.
@@ -173,6 +176,22 @@ class HiddenState:
         self._add({kind: walk})
         self.may_miss_calls |= walk.has_lookups
 
+    def watch_properties(self, functions: Iterable[object]) -> None:
+        """Record which of the suspects the `functions` of properties may read."""
+        walk = Walk(self.ownership)
+        walk.follow(functions)
+        self.set_readers |= walk.set_readers
+        self._of_properties.update(walk.places)
+        modules = [code.__module__ for code in walk.visited]
+        modules += [place.owner for place in walk.library_places]
+        self._packages_of_properties.update(str(name).partition(".")[0] for name in modules)
+
+    def is_read_by_property(self, place: Place) -> bool:
+        """Return whether a property names the suspect `place`, or the library that has it."""
+        if place in self.library_places:
+            return place.owner.partition(".")[0] in self._packages_of_properties
+        return place in self._of_properties
+
     def _on_call(self, kind: type, frame: FrameType) -> bool:
         """Watch the variables of the function that begins in `frame`, in a handler of `kind`.
 
@@ -205,7 +224,7 @@ class HiddenState:
             self.unwatched.add(f"the package `{package_of(frame)}`")
             if not self._may_suspect(package_of(frame)):
                 return True
-            self._watch_library(variables_of_library(frame))
+            self._watch_library(variables_of_library(frame, self.ownership), assigned_globals(code))
             if function is None or id(code) in self._inner_code:
                 return True
             self._note_call(code, function)
@@ -237,13 +256,15 @@ class HiddenState:
             return False
         return package not in _OF_VALUES and not is_ignored(package, self.ownership)
 
-    def _watch_library(self, variables: Mapping[Place, Callable[[], Any]]) -> None:
-        """Add the `variables` of libraries to the suspects."""
+    def _watch_library(
+        self, variables: Mapping[Place, Callable[[], Any]], assigned: Container[str] = ()
+    ) -> None:
+        """Add the `variables` of libraries to the suspects; functions only if `assigned` to."""
         for place, look in variables.items():
             key = place.name, id(_holder_of(look))  # Two functions may share a cell.
             if key in self._of_libraries or not self._may_suspect(place.owner.partition(".")[0]):
                 continue
-            if type(look()) not in CODE:
+            if type(look()) not in CODE or place.name in assigned:
                 self._of_libraries[key] = look
                 self.library_places.add(place)
                 if not self._is_allowed(place):
@@ -439,6 +460,8 @@ def _holder_of(look: Callable[[], Any]) -> object:
     """Return the object that has the variable which `look` reads."""
     if isinstance(look, Global):
         return look.space
+    if isinstance(look, Cache):
+        return look.cached
     return look.owner if isinstance(look, Attribute) else look
 
 

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import dataclasses
-import gc
 import reprlib
 import sys
 from builtins import id  # A check for determinism replaces the builtin.
-from collections import deque
 from collections.abc import Callable, Container, Iterable, Iterator
-from contextlib import suppress
-from functools import lru_cache, partial
+from functools import partial
 from opcode import opmap
 from types import (
     BuiltinFunctionType,
@@ -23,6 +20,7 @@ from types import (
 from typing import Any
 
 from happysim.sandbox.annotations import is_annotation_code
+from happysim.sandbox.cached_results import CACHED, MutatedResults, caches_in
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.cpython import ATOMS, global_names_in, imports_in, names_in, nested_code
 from happysim.sandbox.function_marks import HANDLES
@@ -37,15 +35,9 @@ from happysim.sandbox.value_summaries import (
     PARTS_MAX,
     is_followed,
     parts_of,
-    state_reader_of,
-    summary_of,
 )
 
-# How many results of a cached function are compared with fresh ones in a quick comparison.
-_RECHECKED_RESULTS = 8
-_CACHED = type(lru_cache(lambda: None))
 _METHODS_IN_C = (BuiltinFunctionType, MethodDescriptorType)
-_CONTAINERS = (list, dict, set, deque, bytearray)
 # With these names, code can look up a function that it does not name.
 _LOOKUPS = frozenset(
     {"__import__", "__subclasses__", "eval", "exec", "globals", "import_module", "modules"}
@@ -73,51 +65,14 @@ class AttributeNames:
         return [_class_attribute(self.kind, name) for name in _attributes(self.kind)]
 
 
-@dataclasses.dataclass(eq=False)
-class MutatedResults:
-    """The getter that detects mutated results of the `functools.cache` function `cached`."""
+@dataclasses.dataclass
+class Cache:
+    """The getter of a library's function that is `cached`."""
 
     cached: Any
-    ownership: Ownership
 
-    def __call__(self, count: int | None = _RECHECKED_RESULTS) -> list[str]:
-        """Return the arguments of those among the first `count` results, or among all."""
-        caches = [each for each in gc.get_referents(self.cached) if type(each) is dict]
-        keys = next((list(each) for each in caches if each is not vars(self.cached)), [])
-        return [repr(key) for key in keys[:count] if self._is_mutated(key)]
-
-    def _is_mutated(self, key: Any) -> bool:
-        arguments, keywords = _call_of(key, self.cached.cache_parameters()["typed"])
-        with suppress(Exception):  # A call that fails now proves nothing.
-            kept = self.cached(*arguments, **keywords)
-            is_own = is_followed(type(kept).__module__, self.ownership)
-            if is_own or isinstance(kept, _CONTAINERS) or state_reader_of(kept):
-                fresh = self.cached.__wrapped__(*arguments, **keywords)
-                if type(kept) in _CONTAINERS and kept == fresh:  # Its order may vary, as in C.
-                    return False
-                return bool(self._summary_of(kept) != self._summary_of(fresh))
-        return False
-
-    def _summary_of(self, result: object) -> Any:
-        read = state_reader_of(result)
-        return summary_of(read() if read else result, self.ownership)
-
-
-def _call_of(key: Any, is_typed: bool) -> tuple[tuple[Any, ...], dict[str, Any]]:
-    """Return the arguments and keywords for which `functools.lru_cache` has made `key`.
-
-    A key has the arguments, then a marker and the names and values of any keywords, and then the
-    class of each value if it `is_typed`.
-    """
-    if type(key) is not tuple:
-        return (key,), {}
-    marker = next((at for at, part in enumerate(key) if type(part) is object), None)
-    if marker is None:
-        return key[: len(key) // 2] if is_typed else key, {}
-    pairs = key[marker + 1 :]
-    if is_typed:
-        pairs = pairs[: (len(pairs) - marker) // 3 * 2]
-    return key[:marker], dict(zip(pairs[::2], pairs[1::2], strict=False))
+    def __call__(self) -> Any:
+        return self.cached
 
 
 # For each variable: a function that reads its current value.
@@ -179,7 +134,7 @@ class Walk:
                 pending.append(value.__func__)
             elif isinstance(value, property):
                 pending += [value.fget, value.fset]
-            elif type(value) is _CACHED:
+            elif type(value) is CACHED:
                 self._add_cache(value)
                 pending.append(value.__wrapped__)
             elif isinstance(value, (type, FunctionType)):
@@ -198,19 +153,23 @@ class Walk:
                 pending += [type(value), *(parts or [])[:PARTS_MAX]]
 
     def _add_cache(self, cached: Any) -> None:
-        """Add the results of the function `cached`. Caching is allowed, but mutating one is not."""
+        """Add the results of the function `cached`."""
+        place = _place_of_cache(cached)
+        if self._ownership.of_module(cached.__module__) is Owner.LIBRARY:
+            self.library_places[place] = Cache(cached)
         if is_followed(cached.__module__, self._ownership):
-            text = f"the cache of `{cached.__qualname__}`"
             if self._ownership.of_module(cached.__module__) is Owner.USER:
-                place = _part_of(cached, "cache", text)
                 self.places[place] = MutatedResults(cached, self._ownership)
-            self.unwatched.add(text)  # The objects of libraries among its results are not compared.
+            # The objects of libraries among its results are not compared.
+            self.unwatched.add(place.text)
 
     def _in_code(self, code: type | FunctionType) -> list[Any]:
         """Add the places of a class or a function, and return the objects to visit."""
         if code in self.visited or code in self._known:
             return []
         self.visited.add(code)
+        if isinstance(code, type) and self._ownership.of_module(code.__module__) is Owner.LIBRARY:
+            self.library_places |= _caches_of_class(code)
         if not is_followed(code.__module__, self._ownership) or _is_stateless(code):
             return []
         if isinstance(code, type):
@@ -343,21 +302,44 @@ def _in_globals(
     return values
 
 
-def variables_of_library(frame: FrameType) -> _Places:
+def variables_of_library(frame: FrameType, ownership: Ownership) -> _Places:
     """Return the globals and class attributes that the library's function in `frame` names."""
     code = frame.f_code
-    space = frame.f_globals
-    module = str(space.get("__name__"))
     names = {name for name in names_in(code) if name[:2] != "__"}
-    found = _named_globals(code, space)
+    spaces = [frame.f_globals, *_imported(code, frame.f_globals)]
     # A method's own class is a global too, which it reaches through `self` or `cls`.
-    for holder in sorted({*names, code.co_qualname.partition(".")[0]} & space.keys()):
-        kind = space[holder]
-        if issubclass(type(kind), type) and kind.__module__ == module:
-            for name in sorted(names & vars(kind).keys()):
-                if not hasattr(type(vars(kind)[name]), "__get__"):
-                    found[_class_attribute(kind, name)] = ClassAttribute(kind, name)
+    holders = [frame.f_globals.get(code.co_qualname.partition(".")[0])]
+    found: _Places = {}
+    seen: set[int] = set()
+    for space in spaces:
+        if id(space) in seen or ownership.of_module(space.get("__name__")) is not Owner.LIBRARY:
+            continue
+        seen.add(id(space))
+        found |= _named_globals(code, space)
+        values = [space[name] for name in sorted(names & space.keys())]
+        spaces += [namespace_of(value) for value in values if issubclass(type(value), ModuleType)]
+        holders += values
+    classes: list[Any] = [holder for holder in holders if issubclass(type(holder), type)]
+    for kind in (base for holder in classes for base in holder.__mro__):
+        if ownership.of_module(kind.__module__) is Owner.LIBRARY:
+            found |= _named_attributes(kind, names) | _caches_of_class(kind)
     return found
+
+
+def _named_attributes(kind: type, names: set[str]) -> _Places:
+    """Return the attributes of the class `kind` that have one of `names`, without methods."""
+    members = vars(kind)
+    named = sorted(names & members.keys())
+    data = [name for name in named if not hasattr(type(members[name]), "__get__")]
+    return {_class_attribute(kind, name): ClassAttribute(kind, name) for name in data}
+
+
+def _caches_of_class(kind: type) -> _Places:
+    return {_place_of_cache(cached): Cache(cached) for cached in caches_in(kind)}
+
+
+def _place_of_cache(cached: Any) -> Place:
+    return _part_of(cached, "cache", f"the cache of `{cached.__qualname__}`")
 
 
 def _named_globals(code: CodeType, space: dict[str, Any]) -> _Places:

@@ -19,6 +19,7 @@ from happysim.sandbox.footprint import CHANNELS, TOOLS, Footprint
 from happysim.sandbox.ownership import Owner, Ownership, package_of
 
 _POOL = "concurrent.futures.thread"
+_WATCHDOG = "happysim.sandbox.watchdog"
 # The attributes in which a `Thread` and a `Timer` keep their call.
 _CALLS = ("_target", "_args", "_kwargs", "function", "args", "kwargs")
 # Any thread passes through these, as in a patched `time.sleep`.
@@ -84,6 +85,8 @@ def _is_held(queue: object, running: tuple[threading.Thread, ...]) -> bool:
 
 def _is_harmless(frames: list[FrameType]) -> bool:
     """Return whether the stack `frames`, innermost first, is idle, a tool's or in a check."""
+    if any(_module_of(frame) == _WATCHDOG for frame in frames):
+        return True
     frames = [frame for frame in frames if not _module_of(frame).startswith(_PATCHES)]
     if not frames or any(package_of(frame) == "happysim" for frame in frames):
         return True

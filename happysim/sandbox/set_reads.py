@@ -28,7 +28,7 @@ from happysim.sandbox.cpython import (
     is_at_method_call,
     is_in_c,
 )
-from happysim.sandbox.direct_set_reads import DirectReads, is_in_handler
+from happysim.sandbox.direct_set_reads import LIST_EXTEND, DirectReads, is_in_handler
 from happysim.sandbox.intercept import apply_patches, here
 from happysim.sandbox.patching import CALLS, PATCHES, Patch
 
@@ -43,7 +43,6 @@ _SET_POP = set.pop
 _SET_REPR = set.__repr__
 _FROZENSET_REPR = frozenset.__repr__
 _LIST_INIT = list.__init__
-_LIST_EXTEND: Any = list.extend
 # `frozendict` is new in Python 3.15.
 _DICTS = [kind for name, kind in vars(builtins).items() if name in ("dict", "frozendict")]
 
@@ -155,30 +154,39 @@ def _sorted(*arguments: Any, **keywords: Any) -> Any:
     return _SORTED.real(*arguments, **keywords)
 
 
+def _as_added(first: Any, second: Any) -> Any:
+    return iter(second) if type(first) is list and type(second) in _SETS else second
+
+
 def _iadd(first: Any, second: Any, /) -> Any:
-    if type(first) is list and type(second) in _SETS:
-        second = iter(second)
-    return _IADD.real(first, second)
+    return _IADD.real(first, _as_added(first, second))
+
+
+def _iconcat(first: Any, second: Any, /) -> Any:
+    return _ICONCAT.real(first, _as_added(first, second))
 
 
 def _extend(items: list[Any], added: Any, /) -> None:
-    _LIST_EXTEND(items, iter(added) if type(added) in _SETS else added)
+    LIST_EXTEND(items, iter(added) if type(added) in _SETS else added)
 
 
 class _ExtendLookup:
-    """Stands for `list.extend`, and gives `_extend` to checked code that takes it as a value.
+    """Stands for `list.extend`, and calls `_extend` for checked code that takes it as a value.
 
     A call on the spot gets the real method, because `DirectReads` sees its operands.
     """
 
     def __init__(self) -> None:
         # It calls through C, so that a paused thread is known to have operands that no frame shows.
-        self._method = update_wrapper(partial(operator.call, _extend), _LIST_EXTEND, updated=())
+        self._method = update_wrapper(partial(operator.call, _extend), LIST_EXTEND, updated=())
+        update_wrapper(self, LIST_EXTEND, updated=())
+
+    __call__ = staticmethod(partial(operator.call, _extend))
 
     def __get__(self, items: list[Any] | None, kind: type | None = None) -> Any:
         if (here.sandbox is None and not here.sorts_sets) or is_at_method_call(sys._getframe(1)):
-            return _LIST_EXTEND.__get__(items, kind)
-        return _extend if items is None else MethodType(self._method, items)
+            return LIST_EXTEND.__get__(items, kind)
+        return self if items is None else MethodType(self._method, items)
 
 
 def _from_keys(real: Any, kind: type, keys: Any, value: Any = None, /) -> Any:
@@ -233,14 +241,15 @@ if LISTS_READ_SETS_DIRECTLY:
     hide_frames(_fill_list)
     hide_frames(_sorted)
     hide_frames(_iadd)
+    hide_frames(_iconcat)
     hide_frames(_extend)
-    _extend.__name__ = "extend"
     _SORTED = RedirectedBuiltin(sorted, _sorted)
     _IADD = RedirectedBuiltin(operator.iadd, _iadd)
+    _ICONCAT = RedirectedBuiltin(operator.iconcat, _iconcat)
 
 
 class _ListCalls:
-    """While this is entered, each call of `list`, `sorted` or `operator.iadd` is ours.
+    """While this is entered, each call of `list`, `sorted`, `iadd` or `iconcat` is ours.
 
     That includes one under another name, or from C, as in `map(list, sets)`.
     """
@@ -249,7 +258,7 @@ class _ListCalls:
         self._lock = threading.RLock()
         self._parts: list[PythonSlots | RedirectedBuiltin] = []
         if LISTS_READ_SETS_DIRECTLY:
-            self._parts = [PythonSlots([(list, "__init__")]), _SORTED, _IADD]
+            self._parts = [PythonSlots([(list, "__init__")]), _SORTED, _IADD, _ICONCAT]
 
     def __enter__(self) -> None:
         with self._lock:

@@ -22,8 +22,9 @@ from operator import is_
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
+from happysim.sandbox.cached_results import CACHED, LibraryResults, MutatedResults
 from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c, slots_of
-from happysim.sandbox.named_places import AttributeNames, MutatedResults, Walk
+from happysim.sandbox.named_places import AttributeNames, Walk
 from happysim.sandbox.older_threads import older_threads
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.place_names import Place
@@ -61,6 +62,8 @@ _FIRST_WORK = 5_000_000
 _WORK_PER_CALL = 128
 # The items that may be put back for the repeated calls with one version, about 0.1 s of work.
 _RESTORED_ITEMS_MAX = 2_000_000
+# The calls that may follow the first changes of other calls, about 1 s of work.
+_PAIRS_OF_CALLS_MAX = 10_000
 # The newest protocol under which buffers give their data as plain bytes.
 _PICKLE_PROTOCOL = 4
 _WEAK_DICTS = (WeakKeyDictionary, WeakValueDictionary)
@@ -118,6 +121,7 @@ class _Version:
 
     def __init__(self, ownership: Ownership) -> None:
         self.parts: list[_Part] = []
+        self.caches: list[tuple[Place, Any]] = []
         self.size = 0
         self.is_complete = True
         self._ownership = ownership
@@ -136,7 +140,7 @@ class _Version:
         pending = deque(roots)
         while pending:
             value = pending.popleft()
-            if type(value) in ATOMS or id(value) in self._seen or self._is_skipped(value):
+            if not self.lacks(value):
                 continue
             if len(self._seen) >= _OBJECTS_MAX:
                 self.is_complete = False
@@ -151,6 +155,10 @@ class _Version:
                 self._seen[id(value)] = value
                 self._add_object(_NO_PLACE, value)
 
+    def lacks(self, value: object) -> bool:
+        """Return whether `value` may have contents, and has not been added."""
+        return not (type(value) in ATOMS or id(value) in self._seen or self._is_skipped(value))
+
     def _is_skipped(self, value: object) -> bool:
         kind = type(value)
         if kind in CODE or issubclass(kind, type):
@@ -162,6 +170,9 @@ class _Version:
     def _add_object(self, place: Place, value: Any) -> list[Any]:
         """Add the contents of `value`, and return the objects among them."""
         kind: Any = type(value)
+        if kind is CACHED:
+            self.caches.append((place, value))
+            return []
         if kind in (io.StringIO, io.BytesIO) and not value.closed:
             restore = partial(value.__setstate__, value.__getstate__())
             self._add_part(place, partial(_contents_of_file, value), restore, is_copied=True)
@@ -257,7 +268,9 @@ class SuspectState:
         self._changed: set[Place] = set()
         # The parts that are compared after each call, with their latest contents.
         self._followed = _Version(ownership)
+        self._caches: list[tuple[Place, LibraryResults]] = []
         self._has_skipped_call = False
+        self._is_repeating = False
         self._changes_of = Counter[_Look]()
         self._brief_versions = 0
         # The variables that have had a value which is in no version.
@@ -289,13 +302,33 @@ class SuspectState:
             version.add(place, look)
         if is_of_library:
             self._followed.add(place, look)
+            self._add_cached_results()
+
+    def _add_cached_results(self) -> None:
+        """Record the new results of the caches among the followed objects, as variables."""
+        while self._followed.caches:
+            place, cached = self._followed.caches.pop()
+            self._caches.append((place, LibraryResults(cached, self._ownership)))
+        for place, cache in list(self._caches):
+            if results := tuple(filter(self._followed.lacks, cache.if_any_is_new())):
+                self.add(place, partial(tuple, results), is_of_library=True)
+
+    def mutated_cache(self) -> Place | None:
+        """Return a cache whose new results differ from fresh ones, if there is one."""
+        if not self._caches:
+            return None
+        mutated = (place for place, cache in self._caches if cache.are_mutated())
+        with self._kept():
+            return next(mutated, None)
 
     def count_call(self) -> bool:
         """Count a call of a handler. Return whether `note_brief_change` is to follow it."""
+        if self._is_repeating:
+            return False
         self._work += _WORK_PER_CALL
         is_affordable = self._followed.size <= self._work
         self._has_skipped_call |= not is_affordable
-        return is_affordable and bool(self._followed.parts)
+        return is_affordable and bool(self._followed.parts or self._caches)
 
     def uncompared_place(self) -> Place | None:
         """Return the largest variable of a library, if a brief change may have gone unseen."""
@@ -309,6 +342,7 @@ class SuspectState:
     def note_brief_change(self) -> None:
         """Record the present version if a part of a library has changed, and seldom did before."""
         self._work -= self._followed.size
+        self._add_cached_results()
         changed = {part.read: part for part in self._followed.changed()}
         if not changed:
             return
@@ -343,39 +377,51 @@ class SuspectState:
             version.add(place, look)
         return version
 
-    def repeat(self, calls: Sequence[RepeatedCall]) -> list[Place]:
+    def repeat(
+        self, calls: Sequence[RepeatedCall], *, tries_each_first: bool = False
+    ) -> list[Place]:
         """Make each of `calls` with each version, and then leave the state as it is now.
 
+        If it `tries_each_first`, the state that any one call makes of the first is a version too.
         Raise the first error that a call returns. Return the variables whose earlier versions could
         not be tried with all of them.
         """
-        if older_threads(self._ownership):  # Their writes would be lost.
-            return []
         changed = self.changed_places()
+        if older_threads(self._ownership):  # Their writes would be lost.
+            return changed
         untried = set(self._missed)
         with self._kept() as last:
-            for version in (last, self._first, *self._later):
+            versions = [last, self._first, *self._later]
+            if not all(version.is_complete for version in versions):
+                untried.update(changed)
+            for version in versions:
                 if not version.is_complete:
-                    untried.update(changed)
                     continue
                 version.restore()
                 untried.update(part.place for part in version.changed())
-                affordable = calls[: _RESTORED_ITEMS_MAX // (version.size + 1)]
-                if len(affordable) < len(calls):
+                if not _makes_all(calls, version, may_raise=version is not last):
                     untried.update(changed)
-                for make_call in affordable:
-                    version.restore()
-                    try:
-                        error = make_call()
-                    except Exception:
-                        if version is last:
-                            raise
-                        # It may be a lazy setup, whose other effects were not undone.
-                        untried.update(changed)
-                        continue
-                    if error is not None:
-                        raise error
+            if tries_each_first and not untried and not self._tries_each_first(calls, changed):
+                untried.update(changed)
         return sorted(untried)
+
+    def _tries_each_first(self, calls: Sequence[RepeatedCall], places: list[Place]) -> bool:
+        """Make all `calls` after each one that changes `places`. Return False if too many do."""
+        versions: list[_Version] = []
+        summaries = []
+        for make_call in calls:
+            self._first.restore()
+            make_call()
+            if not self._first.changed():
+                continue
+            version = self._present()
+            summary = [version.summary(place) for place in places]
+            if summary not in summaries:
+                summaries.append(summary)
+                versions.append(version)
+            if len(versions) * len(calls) > _PAIRS_OF_CALLS_MAX:
+                return False
+        return all(_makes_all(calls, version, may_raise=True) for version in versions)
 
     def growing_places(self, calls: Sequence[RepeatedCall]) -> list[Place]:
         """Return the variables that go on changing if `calls` are repeated, unlike a cache."""
@@ -401,9 +447,33 @@ class SuspectState:
         loggers = (logging.root, *logging.root.manager.loggerDict.values())
         others.add_shallow(log.handlers for log in loggers if isinstance(log, logging.Logger))
         try:
+            self._is_repeating = True
             yield last
         finally:
+            self._is_repeating = False
             _restore_all(others, last)
+
+
+def _makes_all(calls: Sequence[RepeatedCall], version: _Version, *, may_raise: bool) -> bool:
+    """Make each of `calls` with `version`, and raise the first error that one returns.
+
+    Return False if they are too many, or if one raises and it `may_raise`.
+    """
+    affordable = calls[: _RESTORED_ITEMS_MAX // (version.size + 1)]
+    are_all_made = len(affordable) == len(calls)
+    for make_call in affordable:
+        version.restore()
+        try:
+            error = make_call()
+        except Exception:
+            if not may_raise:
+                raise
+            # It may be a lazy setup, whose other effects were not undone.
+            are_all_made = False
+            continue
+        if error is not None:
+            raise error
+    return are_all_made
 
 
 @uninterrupted

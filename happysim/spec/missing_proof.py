@@ -66,7 +66,7 @@ _ADVICE = {
         "ballot, give the property view=by_rank(...) instead"
     ),
     Remedy.LIMIT_RESENDS: "for a proof, let the sender give up after a few attempts",
-    Remedy.EXEMPT_UPDATES: "for a proof, let it hold then too, as with `lock.locked() or ...`",
+    Remedy.EXEMPT_UPDATES: "for a proof, let it hold during an update, as while a lock is held",
     Remedy.SHRINK: "for a proof, use fewer nodes, faults or operations",
     Remedy.LIFT_BUDGET: "{prefix}budget=none lets it finish",
     Remedy.MORE_RUNS: "{prefix}for=10m makes more runs",

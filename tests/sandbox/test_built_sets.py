@@ -11,7 +11,9 @@ from collections import Counter, UserList, deque
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial, reduce
+from graphlib import TopologicalSorter
 from typing import Any
+from unittest.mock import create_autospec
 
 import pytest
 
@@ -112,7 +114,13 @@ def called(function, *arguments):
     function(*arguments)
 
 
-VALUES_OF_EXTEND = {
+def extend_user_list(listed, words):
+    wrapper = UserList()
+    wrapper.data = listed
+    wrapper.extend(words)
+
+
+INDIRECT_READS = {
     "callback": passed_on(lambda listed, words: called(listed.extend, words)),
     "unbound": passed_on(lambda listed, words: called(list.extend, listed, words)),
     "mapped extend": passed_on(lambda listed, words: next(map(listed.extend, [words]))),
@@ -120,11 +128,15 @@ VALUES_OF_EXTEND = {
     "method caller": passed_on(
         lambda listed, words: operator.methodcaller("extend", words)(listed)
     ),
+    "on the class": passed_on(lambda listed, words: list.extend(listed, words)),  # noqa: PLW0108
+    "iconcat": lambda words: reduce(operator.iconcat, [words], []),
+    "in a user list": passed_on(extend_user_list),
+    "in a graph": lambda words: list(TopologicalSorter({"last": words}).static_order())[:-1],
     "spread": passed_on(lambda listed, words: listed.extend(*[words])),
 }
 BY_LENGTH = partial(sorted, key=len)
 READS = {
-    **VALUES_OF_EXTEND,
+    **INDIRECT_READS,
     "partial": BY_LENGTH,
     "keywords": lambda words: sorted(words, **{"key": len}),  # noqa: PIE804
     "alias of extend": through_an_alias,
@@ -514,8 +526,8 @@ def test_a_built_in_keeps_its_place_in_a_table():
 
 
 @pytest.mark.usefixtures("finer_steps")
-@pytest.mark.parametrize("read", VALUES_OF_EXTEND.values(), ids=VALUES_OF_EXTEND)
-def test_a_program_that_passes_extend_on_is_only_proved_without_a_set(read):
+@pytest.mark.parametrize("read", INDIRECT_READS.values(), ids=INDIRECT_READS)
+def test_a_program_with_an_indirect_read_is_only_proved_without_a_set(read):
     def verdict_with(kind):
         async def main():
             assert len(read(kind(WORDS))) == len(WORDS)
@@ -530,6 +542,7 @@ def test_extend_is_still_a_method_of_its_list():
     def is_method(world):
         listed = []
         method = listed.extend
+        create_autospec(list, instance=True).extend([1])
         names = method.__name__, list.extend.__name__
         return method == listed.extend and method.__self__ is listed and set(names) == {"extend"}
 

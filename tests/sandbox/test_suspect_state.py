@@ -20,6 +20,7 @@ import string
 import sys
 import threading
 import weakref
+from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import Mock
 
 import pytest
@@ -35,9 +36,12 @@ from happysim.spec.property import PropertyError
 
 LIBRARY = """
 import contextvars
+import functools
 import logging
 import threading
 from collections import OrderedDict
+
+import breaker_settings
 
 
 class Breaker:
@@ -174,6 +178,73 @@ def sum_of_two(numbers):
 
 def log_in():
     user.set("a")
+
+
+def in_other_module(sets=None):
+    if sets is not None:
+        breaker_settings.is_set = sets
+    return breaker_settings.is_set
+
+
+class Base:
+    flags = {"is_set": False}
+
+
+class Derived(Base):
+    @classmethod
+    def flag(cls, sets=None):
+        if sets is not None:
+            cls.flags["is_set"] = sets
+        return cls.flags["is_set"]
+
+
+in_base_class = Derived.flag
+
+
+def yes():
+    return True
+
+
+def no():
+    return False
+
+
+hook = no
+
+
+def in_hook(sets=None):
+    global hook
+    if sets is not None:
+        hook = yes if sets else no
+    return hook()
+
+
+@functools.lru_cache(maxsize=1)
+def settings():
+    return {"is_set": False}
+
+
+def in_result(sets=None):
+    if sets is not None:
+        settings()["is_set"] = sets
+    return settings()["is_set"]
+
+
+@functools.cache
+def shared_breaker():
+    return Breaker()
+
+
+class Breakers:
+    @staticmethod
+    @functools.cache
+    def shared():
+        return Breaker()
+
+
+@functools.lru_cache(maxsize=8)
+def digits_of(number):
+    return list(str(number))
 """
 
 
@@ -182,9 +253,11 @@ def library(tmp_path, monkeypatch):
     folder = tmp_path / "site-packages"
     folder.mkdir()
     (folder / "breakers.py").write_text(LIBRARY)
+    (folder / "breaker_settings.py").write_text("is_set = False")
     monkeypatch.syspath_prepend(folder)
     yield importlib.import_module("breakers")
     del sys.modules["breakers"]
+    del sys.modules["breaker_settings"]
     logging.getLogger("breakers").handlers.clear()
 
 
@@ -281,6 +354,20 @@ def test_any_mutated_result_of_a_cache_is_an_error(typed, by_keyword):
             result.append("a")
 
     with pytest.raises(DeterminismError, match=r"the cache of `.*voters`"):
+        check_with(write, lambda: True, steps=20)
+
+
+def test_so_is_a_dict_in_a_cache_of_limited_size():
+    @functools.lru_cache(maxsize=100)
+    def votes(term):
+        return {}
+
+    def write(step):
+        if step == 20:
+            votes(step)["a"] = True
+        votes(step)
+
+    with pytest.raises(DeterminismError, match=r"the cache of `.*votes`"):
         check_with(write, lambda: True, steps=20)
 
 
@@ -438,9 +525,66 @@ def test_nor_does_a_read_in_a_step_that_is_too_late_to_be_repeated(library):
     assert not check(prop).holds
 
 
-def test_a_cache_that_grows_large_keeps_the_proof(library):
+@pytest.mark.parametrize("name", ["in_other_module", "in_base_class", "in_hook", "in_result"])
+def test_nor_does_a_brief_value_that_a_library_keeps_elsewhere(library, name):
+    flag = getattr(library, name)
+    assert is_caught(lambda step: flag(step == 33), lambda: not flag(), steps=40)
+
+
+def test_nor_does_an_object_that_a_library_caches(library):
+    shared = library.shared_breaker
+    assert is_caught(lambda step: shared().fail(), lambda: True)
+    shared.cache_clear()
+    assert is_caught(lambda step: library.shared_breaker().fail(), lambda: True)
+    assert is_caught(lambda step: library.Breakers.shared().fail(), lambda: True)
+
+
+def test_nor_does_one_that_the_user_caches(library):
+    @functools.cache
+    def shared():
+        return library.Breaker()
+
+    assert is_caught(lambda step: shared().fail(), lambda: True)
+
+
+def test_nor_does_a_result_that_the_step_which_caches_it_changes(library):
+    assert is_caught(lambda step: library.in_result(True), library.in_result)
+
+
+def test_cached_results_that_nothing_changes_keep_the_proof(library):
+    assert check_with(library.digits_of, lambda: library.digits_of(1), steps=40).holds
+
+
+def test_an_entry_without_those_that_were_added_before_is_an_error(library):
+    def read():
+        return not library.is_claimed(33) or library.is_claimed(1)
+
+    with pytest.raises(DeterminismError, match="probably in the global `OWNERS`"):
+        check_with(library.claim, read, steps=40)
+
+
+def test_a_cache_that_too_many_steps_fill_makes_a_sample(library):
     squares = library.Squares()
-    assert check_with(lambda step: squares.of(step), lambda: True, steps=400).holds  # noqa: PLW0108
+    assert check_with(squares.of, lambda: True, steps=400).is_sampled
+
+
+def test_a_property_that_reads_what_handlers_change_in_a_library_has_no_proof(library):
+    scenario = reads_true(lambda step: library.in_hook(step == 1), lambda: True).scenario
+    assert not check(always(scenario)(lambda world: not library.in_hook())).holds
+
+
+def test_no_other_thread_gives_such_a_design_a_proof(library):
+    design = (lambda step: library.in_hook(step == 2)), (lambda: not library.in_hook())
+    with ThreadPoolExecutor(1) as pool, pytest.raises(DeterminismError):
+        pool.submit(check_with, *design, steps=3).result()
+    is_over = threading.Event()
+    idle = threading.Thread(target=is_over.wait)
+    idle.start()
+    try:
+        assert check_with(*design, steps=3).is_sampled
+    finally:
+        is_over.set()
+        idle.join()
 
 
 @pytest.mark.parametrize("value", [int, lambda: []], ids=["entries", "objects"])  # noqa: PIE807

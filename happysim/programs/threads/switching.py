@@ -18,7 +18,7 @@ from builtins import id
 from collections import Counter
 from collections.abc import Callable, Mapping
 from contextvars import copy_context
-from functools import lru_cache, partial
+from functools import partial
 from itertools import count
 from operator import attrgetter
 from types import FrameType
@@ -54,6 +54,13 @@ from happysim.programs.threads.job_races import JobRaces
 from happysim.programs.threads.shared_lines import SharedLines
 from happysim.programs.threads.strand import HANG_SECONDS, Gone, Hangs
 from happysim.programs.threads.thread import ProgramThread, Wait, ident_of, job_name
+from happysim.programs.threads.traced_code import (
+    COPYING_MODULES,
+    is_between_rounds,
+    is_container_method,
+    is_never_traced,
+    is_of_command_line,
+)
 from happysim.programs.threads.tracers import start_tracer
 from happysim.sandbox.cpython import awaits_next, local_values
 from happysim.sandbox.intercept import here, sandboxed
@@ -83,10 +90,6 @@ _NO_MONITORING = sampled(
     "no thread was preempted inside a line, because other tools use all of `sys.monitoring`",
     detail=FEWER_ORDERS,
 )
-# Lines in the rest of the standard library are not traced, because its caches change which run.
-_CONTAINERS = frozenset({"collections", "collections.abc", "weakref", "_weakrefset"})
-_CACHED_PROPERTY = "functools", "cached_property.__get__"
-_EMULATION = "happysim.programs.", "happysim.sandbox."
 # Python 3.11 is slow to look up a member of an enum.
 _SIGNAL = Wait.SIGNAL
 _TURN = Wait.TURN
@@ -517,15 +520,29 @@ class ThreadScheduler:
 
     def _trace_call(self, frame: FrameType, event: str, argument: object) -> Any:
         # This runs at every call, and reading `f_code` is slow because it calls the audit hook.
-        if not _is_never_traced(frame.f_globals.get("__name__")):
-            is_traced = is_own(self.loop.config.ownership, frame) or _is_container_method(frame)
-            if is_traced or _is_of_command_line(frame):
+        module = frame.f_globals.get("__name__")
+        if not is_never_traced(module):
+            is_traced = is_own(self.loop.config.ownership, frame) or is_container_method(frame)
+            if is_traced or is_of_command_line(frame):
                 return self._trace_line
         if self.preemptions < self.loop.config.preemptions:
             caller = frame.f_back
             if caller is not None and caller.f_trace is not None:
                 self._trace_operator(frame, caller)
+                if module in COPYING_MODULES:
+                    return self._trace_round
         return None
+
+    def _trace_round(self, frame: FrameType, event: str, argument: object) -> Any:
+        """Let the scheduler preempt a loop in `COPYING_MODULES`, inside its caller's line."""
+        me = self.current
+        if me is None or event != "line" or not is_between_rounds(frame):
+            return self._trace_round
+        if self._preempts_inside_lines:
+            self._stop_before_line(frame, me, may_poll=False)
+        elif INSIDE_LINES in self.loop.config.left_out and self._may_preempt():
+            self.loop.note(_ONLY_BETWEEN_LINES)
+        return self._trace_round
 
     def _trace_operator(self, frame: FrameType, caller: FrameType) -> None:
         """Let the scheduler preempt `caller`, if `frame` is the first call of an operator in it."""
@@ -562,7 +579,11 @@ class ThreadScheduler:
         me.last_operator = None
         if self._preempts_inside_lines:
             self._watch_calls(frame)
-        why = self._preemption(frame)
+        self._stop_before_line(frame, me, may_poll=True)
+        return self._trace_line
+
+    def _stop_before_line(self, frame: FrameType, me: ProgramThread, may_poll: bool) -> None:
+        why = self._preemption(frame, may_poll)
         if self.shared_lines is not None:
             self.shared_lines.see(frame, me)
         if why:
@@ -572,7 +593,6 @@ class ThreadScheduler:
             if why is Wait.SIGNAL and self.loop.config.parks_spinners:
                 # So a loop pauses at the same line each time, and an idle one in the same state.
                 self._lines[id(frame.f_code), frame.f_lineno] = 1
-        return self._trace_line
 
     def _watch_calls(self, frame: FrameType) -> None:
         """Trace the points of the line that `frame` begins, if they can matter."""
@@ -613,17 +633,18 @@ class ThreadScheduler:
         """Return whether something else could run, and the running code is scheduled."""
         if self.loop.is_over or not self._is_worth_a_stop():
             return False
-        return not any(is_free(each) and not _is_container_method(each) for each in callers())
+        return not any(is_free(each) and not is_container_method(each) for each in callers())
 
     def _is_worth_a_stop(self) -> bool:
         """Return whether another thread, or a search of `finer_states.py`, can use a pause."""
         loop = self.loop
         if not (self._is_by_default and EVERY_LINE in loop.config.finer_options):
             return self._has_other_work()
-        # It asks what one thread does alone, and a thread that sleeps with a lock is at work too.
-        has_rival = any(
-            thread.timer and thread.is_ready is _never for thread in self._lock_holders()
-        )
+        # It asks what one thread does alone. A thread that sleeps with a lock is at work too,
+        # unless the running one has a lock for its own data.
+        holders = self._lock_holders()
+        has_sleeper = any(thread.timer and thread.is_ready is _never for thread in holders)
+        has_rival = has_sleeper and self.current not in holders
         return loop.scheduler is not UNSCHEDULED and not (loop.aborted_by or has_rival)
 
     def _lock_holders(self) -> list[ProgramThread]:
@@ -647,20 +668,21 @@ class ThreadScheduler:
         self.preemptions += 1
         return True
 
-    def _preemption(self, frame: FrameType) -> Wait | None:
+    def _preemption(self, frame: FrameType, may_poll: bool) -> Wait | None:
         """Decide whether to preempt the running thread before the line in `frame`.
 
-        Return the kind of wait that it then enters, or None if it goes on.
+        Return the kind of wait that it then enters, or None if it goes on. If the line `may_poll`,
+        time passes after many rounds.
         """
         if not self._may_preempt():
             return None
         line = id(frame.f_code), frame.f_lineno
         self._lines[line] += 1
-        if self._lines[line] > self._repeats_max:
+        if may_poll and self._lines[line] > self._repeats_max:
             return Wait.SIGNAL
         if self.preemptions == self.loop.config.preemptions:
             return None
-        if self._lines[line] > _POLLING_AFTER:
+        if self._is_by_default and self._lines[line] > _POLLING_AFTER:
             self.loop.config.notes.gaps.add(_LATE_ROUNDS)
             return None
         is_untried = not self._preempts_inside_lines and INSIDE_LINES in self.loop.config.left_out
@@ -672,9 +694,11 @@ class ThreadScheduler:
         """Record, as an assumption of the verdict, at which points threads switch."""
         config = self.loop.config
         is_untried = self._is_by_default and not config.preemptions
+        # By default, a second preemption only stops a thread for an invariant.
+        times = min(config.preemptions, 1) if self._is_by_default else config.preemptions
         lines = (
-            f"and up to {count_of(config.preemptions, 'time')} between lines, but in the standard "
-            "library only in its containers"
+            f"and up to {count_of(times, 'time')} between lines, but in the standard library only "
+            "in its containers, copies and JSON"
             if config.preemptions
             else "but not between other lines (set preemptions=1 to check that)"
         )
@@ -683,9 +707,7 @@ class ThreadScheduler:
                 f"threads of program {config.name} switched at locks, queues, sleeps, sockets, "
                 f"file operations, SQL statements and calls into the event loop, "
                 f"{lines}",
-                f"preemptions={config.preemptions} in {config.name}"
-                if config.preemptions
-                else NO_PREEMPTION,
+                f"preemptions={times} in {config.name}" if times else NO_PREEMPTION,
                 detail=Untried(PREEMPTIONS) if is_untried else PREEMPTIONS,
             )
         )
@@ -698,25 +720,3 @@ def _set_locals(objects: list[threading.local], values: list[dict[str, Any]]) ->
             space = threading.local.__getattribute__(each, "__dict__")
             space.clear()
             space.update(held)
-
-
-@lru_cache(maxsize=4096)
-def _is_never_traced(module: object) -> bool:
-    """Return whether the name `module` alone rules out a preemption in its code."""
-    if module in _CONTAINERS or module == _CACHED_PROPERTY[0]:
-        return False
-    name = str(module)
-    return name.partition(".")[0] in sys.stdlib_module_names or name.startswith(_EMULATION)
-
-
-def _is_of_command_line(frame: FrameType) -> bool:
-    """Return whether `frame` runs the code of `python -c`, whose file name looks generated."""
-    return frame.f_globals.get("__name__") == "__main__" and "__file__" not in frame.f_globals
-
-
-def _is_container_method(frame: FrameType) -> bool:
-    """Return whether `frame` is a method of a pure-Python container that traced code called."""
-    module, name = frame.f_globals.get("__name__"), frame.f_code.co_qualname
-    is_container = module in _CONTAINERS or (module, name) == _CACHED_PROPERTY
-    # The callbacks of weak references are nested functions.
-    return is_container and "<" not in name and bool(frame.f_back and frame.f_back.f_trace)

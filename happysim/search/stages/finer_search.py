@@ -40,9 +40,6 @@ from happysim.spec.witness import is_companion
 _FINAL_STOPS = "interrupt", "seconds", "turn", "memory", "worker", "disk", "disk full"
 # The `detail` of the reason of a sample whose first search has covered all of its runs.
 FIRST_IS_COMPLETE = "first search is complete"
-_FIRST_HAS_ENDED = sampled(
-    "the first search is complete, and the second is a sample", detail=FIRST_IS_COMPLETE
-)
 _NAMES = {
     BETWEEN_CALLBACKS: "states between callbacks",
     PREEMPTIONS: "a preemption",
@@ -312,9 +309,10 @@ def as_samples(
     if bounds.budget is None:  # Otherwise the owner of the budget decides whether a sample passes.
         sample = BudgetSample(0, (), may_be_finite=True, is_capped=False)
         notes.append(Note(NoteKind.INFO, "this is a sample, within the limits", detail=sample))
+    reason = sampled(f"the first search is complete, but {missing.cause}", detail=FIRST_IS_COMPLETE)
     verdicts = dict(report.verdicts)
     for prop in properties:
         if verdicts[prop].holds:
             kept = verdicts[prop].notes
-            verdicts[prop] = Unknown(prop, reason=_FIRST_HAS_ENDED, notes=(*kept, *notes))
+            verdicts[prop] = Unknown(prop, reason=reason, notes=(*kept, *notes))
     return replace(report, verdicts=verdicts, complete=report.complete and not properties)

@@ -6,7 +6,7 @@ and in several processes.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from types import FunctionType
 from typing import Any
@@ -27,7 +27,7 @@ from happysim.sandbox.older_threads import (
 )
 from happysim.sandbox.open_files import guard_in_memory_databases, reject_unguarded
 from happysim.sandbox.ownership import Ownership
-from happysim.sandbox.place_names import ONE_PLACE
+from happysim.sandbox.place_names import ONE_PLACE, Place
 from happysim.sandbox.suspect_state import texts_of
 from happysim.spec.determinism.first_starts import change_by_starts, setup_of
 from happysim.spec.property import Property
@@ -58,7 +58,7 @@ def _node_classes(tables: Tables) -> tuple[type, ...]:
 def record_hidden_state(
     scenario: Scenario,
     tables: Tables,
-    properties: Iterable[Property],
+    properties: Collection[Property],
     earlier: HiddenState | None = None,
 ) -> None:
     """Snapshot the state outside nodes' fields that handlers can reach, such as globals.
@@ -82,6 +82,7 @@ def record_hidden_state(
                 reject_unguarded(earlier.values(), "a handler", DeterminismError)
         tables.hidden_state = earlier
     if tables.hidden_state is not None:
+        tables.hidden_state.watch_properties(prop.function for prop in properties)
         for process in _versions_of_nodes(tables):
             process.site.observer = tables.hidden_state.observer_of(process.kind)
         for script in _scripts_of(tables):
@@ -214,14 +215,15 @@ def _check_suspects(tables: Tables, hidden: HiddenState) -> None:
     State that goes on changing is not a cache, and a longer run may depend on it. In an object
     that the user's code names, that is a doubt. In a library's own globals, which may well be
     statistics, it only prevents a proof. So does an earlier version that cannot be tried with
-    each step.
+    each step, and state that a property may read.
     """
     places = hidden.suspects.changed_places()
     if not places:
         return
     nodes = list(_versions_of_nodes(tables))
     calls = [call for node in nodes for call in node.kept_calls(texts_of(places))]
-    untried = hidden.suspects.repeat(calls)
+    untried = hidden.suspects.repeat(calls, tries_each_first=True)
+    untried += filter(hidden.is_read_by_property, places)
     if any(node.later_runs.is_full or node.guard_runs.is_full for node in nodes):
         untried = places
     growing = hidden.suspects.growing_places(calls)
@@ -241,9 +243,12 @@ def _unseen_in(hidden: HiddenState) -> str:
     if place := hidden.suspects.uncompared_place():
         text = f"{place.text} is too large to be compared after each call of a handler"
         return _gap_unless(_waiver_of(place, hidden), text)
+    if place := hidden.suspects.mutated_cache():
+        text = f"handlers change a result in {place.text}"
+        return _gap_unless(_waiver_of(place, hidden), text)
     if hidden.set_readers:
         return sampled(
-            f"handlers use a stored `{min(hidden.set_readers)}`, which would not sort a set; "
+            f"the model uses a stored `{min(hidden.set_readers)}`, which would not sort a set; "
             "store a lambda that calls it"
         )
     return ""

@@ -161,3 +161,21 @@ def one_forgets_the_lock():
 
 def test_a_thread_that_enters_while_the_holder_sleeps_is_found():
     assert check(invariant(is_exclusive, one_forgets_the_lock)).broken
+
+
+def transfers_beside_a_sleeper():
+    other_lock = threading.Lock()
+
+    def sleep():
+        with other_lock:
+            time.sleep(1)
+
+    threading.Thread(target=sleep).start()
+    time.sleep(0.5)
+    transfer(LOCK)
+
+
+def test_a_thread_that_sleeps_with_another_lock_accuses_nobody():
+    verdict = check(invariant(is_conserved, transfers_beside_a_sleeper))
+    assert verdict.is_sampled
+    assert "halfway" in verdict.reason
