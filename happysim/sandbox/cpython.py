@@ -253,10 +253,12 @@ def is_at_loop(code: types.CodeType, offset: int) -> bool:
     return code.co_code[offset] == dis.opmap["GET_ITER"]
 
 
-def is_at_method_call(frame: types.FrameType) -> bool:
-    """Return whether `frame` is looking up a method only to call it, from Python 3.12 on."""
-    code = frame.f_code.co_code
-    return code[frame.f_lasti] == dis.opmap["LOAD_ATTR"] and bool(code[frame.f_lasti + 1] & 1)
+def is_at_method_call(frame: types.FrameType, name: str) -> bool:
+    """Return whether `frame` looks up the method `name` only to call it, from Python 3.12 on."""
+    code = frame.f_code
+    opcode, argument = code.co_code[frame.f_lasti : frame.f_lasti + 2]
+    index, is_called = divmod(argument, 2)
+    return opcode == dis.opmap["LOAD_ATTR"] and bool(is_called) and code.co_names[index] == name
 
 
 def set_handled(error: BaseException | None) -> None:

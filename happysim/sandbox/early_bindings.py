@@ -30,6 +30,7 @@ from happysim.sandbox.intercept import (
 )
 from happysim.sandbox.other_tools import namespace_of
 from happysim.sandbox.patching import ABSENT, CALLS, CLOCKS, ORIGINALS, PATCHES, REPLACED, Patch
+from happysim.sandbox.set_reads import FROM_KEYS
 
 # Limits that keep the walk short if code names a large data structure.
 _OBJECTS_MAX, _ITEMS_MAX = 20_000, 200
@@ -366,6 +367,8 @@ def intercepted(value: Any) -> Any:
         return _rewrapped(intercepted, value)
     if id(value) in REPLACED:
         return intercepted(REPLACED[id(value)])
+    if type(value) is BuiltinFunctionType and value in FROM_KEYS:
+        return REPLACED[id(FROM_KEYS[FROM_KEYS.index(value)])]
     if type(value) is MethodType and id(value.__func__) in REPLACED:
         return MethodType(intercepted(value.__func__), value.__self__)
     if type(value) is MethodType and id(value.__func__) in METHOD_SHIMS:

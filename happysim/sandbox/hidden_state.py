@@ -53,9 +53,7 @@ _T = TypeVar("_T")
 # part of the calls so far, which makes about 50 comparisons in a million.
 _INTERVAL = 1 / 4
 # These libraries for values have large caches in their globals, and otherwise only settings.
-_OF_VALUES = frozenset(
-    {"attr", "attrs", "cryptography", "google", "msgspec", "numpy", "pydantic", "pydantic_core"}
-)
+_OF_VALUES = frozenset({"cryptography", "google", "msgspec", "numpy", "pydantic", "pydantic_core"})
 # The modules that call the user's code inside a handler, but for a purpose of their own.
 _ASIDE = (
     "happysim.sandbox.watchdog",
@@ -101,7 +99,6 @@ class HiddenState:
         unwatched: Names the state that handlers can reach but that is not compared, such as that
             of compiled code.
         library_places: The suspects that are variables of a library.
-        set_readers: The `Walk.set_readers` of the handlers and properties.
         gap: Why this state prevents a proof, or "".
         may_miss_calls: Whether handlers have a way to call functions that no code names, which
             only an observer sees.
@@ -120,7 +117,6 @@ class HiddenState:
         self.guards_steps = False
         self.unwatched: set[str] = set()
         self.library_places: set[Place] = set()
-        self.set_readers: set[str] = set()
         self.gap = ""
         self.suspects = SuspectState(ownership)
         self.ownership = ownership
@@ -180,7 +176,6 @@ class HiddenState:
         """Record which of the suspects the `functions` of properties may read."""
         walk = Walk(self.ownership)
         walk.follow(functions)
-        self.set_readers |= walk.set_readers
         self._of_properties.update(walk.places)
         modules = [code.__module__ for code in walk.visited]
         modules += [place.owner for place in walk.library_places]
@@ -340,7 +335,6 @@ class HiddenState:
         for walk in walks.values():
             self._visited |= walk.visited
             self.unwatched |= walk.unwatched
-            self.set_readers |= walk.set_readers
             self._watch_library(walk.library_places)
 
     def _record(self, variable: _Watched) -> None:

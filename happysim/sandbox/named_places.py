@@ -9,14 +9,7 @@ from builtins import id  # A check for determinism replaces the builtin.
 from collections.abc import Callable, Container, Iterable, Iterator
 from functools import partial
 from opcode import opmap
-from types import (
-    BuiltinFunctionType,
-    CodeType,
-    FrameType,
-    FunctionType,
-    MethodDescriptorType,
-    ModuleType,
-)
+from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
 from happysim.sandbox.annotations import is_annotation_code
@@ -37,7 +30,6 @@ from happysim.sandbox.value_summaries import (
     parts_of,
 )
 
-_METHODS_IN_C = (BuiltinFunctionType, MethodDescriptorType)
 # With these names, code can look up a function that it does not name.
 _LOOKUPS = frozenset(
     {"__import__", "__subclasses__", "eval", "exec", "globals", "import_module", "modules"}
@@ -51,8 +43,6 @@ _OUR_ATTRIBUTES = {HANDLES.attribute, "__wrapped__"}
 # A dataclass's `__repr__` is wrapped by a recursion guard, which has a set of running calls.
 _WRAPPERS_OF_REPR = dataclasses.__file__, reprlib.__file__
 _OURS = "happysim."
-# These read a set in the order of its hashes, if they were looked up before `set_reads.py` began.
-_SET_READERS = frozenset({"list.extend", "set.pop", "dict.fromkeys", "frozendict.fromkeys"})
 
 
 @dataclasses.dataclass
@@ -92,8 +82,7 @@ class Walk:
 
     It skips the classes and functions that are `known`. It `has_lookups` if that code may get a
     function by a computed name, or from an object that cannot be inspected. Its
-    `library_places` are the globals that it names in a library's module. Its `set_readers` are the
-    names of the methods that it holds, and that would not sort a set.
+    `library_places` are the globals that it names in a library's module.
     """
 
     def __init__(self, ownership: Ownership, known: Container[Any] = ()) -> None:
@@ -101,7 +90,6 @@ class Walk:
         self.library_places: _Places = {}
         self.visited: set[Any] = set()
         self.unwatched: set[str] = set()
-        self.set_readers: set[str] = set()
         self.has_lookups = False
         self._ownership = ownership
         self._known = known
@@ -139,9 +127,6 @@ class Walk:
                 pending.append(value.__wrapped__)
             elif isinstance(value, (type, FunctionType)):
                 pending += self._in_code(value)
-            elif type(value) in _METHODS_IN_C and value.__qualname__ in _SET_READERS:
-                self.set_readers.add(value.__qualname__)
-                pending += parts_of(value, ownership) or []
             elif id(value) not in holders and len(holders) < PARTS_MAX:
                 holders[id(value)] = value
                 parts = parts_of(value, ownership)

@@ -10,6 +10,7 @@ while a spawned node is up. The slot of a subclass always looks the method up af
 from __future__ import annotations
 
 import builtins
+import copy
 import operator
 import sys
 import threading
@@ -30,7 +31,7 @@ from happysim.sandbox.cpython import (
 )
 from happysim.sandbox.direct_set_reads import LIST_EXTEND, DirectReads, is_in_handler
 from happysim.sandbox.intercept import apply_patches, here
-from happysim.sandbox.patching import CALLS, PATCHES, Patch
+from happysim.sandbox.patching import CALLS, PATCHES, Patch, register
 
 _SETS = (set, frozenset)
 # These sets report their own order.
@@ -170,6 +171,17 @@ def _extend(items: list[Any], added: Any, /) -> None:
     LIST_EXTEND(items, iter(added) if type(added) in _SETS else added)
 
 
+# It calls through C, so that a paused thread is known to have operands that no frame shows.
+_EXTEND = update_wrapper(partial(operator.call, _extend), LIST_EXTEND, updated=())
+_COPIERS = vars(copy)["_deepcopy_dispatch"]
+_COPY_METHOD = _COPIERS[MethodType]
+
+
+def _copy_method(method: MethodType, memo: dict[int, Any]) -> Any:
+    """Copy `method` for `deepcopy`, which shares a method that is written in C."""
+    return method if method.__func__ is _EXTEND else _COPY_METHOD(method, memo)
+
+
 class _ExtendLookup:
     """Stands for `list.extend`, and calls `_extend` for checked code that takes it as a value.
 
@@ -177,16 +189,15 @@ class _ExtendLookup:
     """
 
     def __init__(self) -> None:
-        # It calls through C, so that a paused thread is known to have operands that no frame shows.
-        self._method = update_wrapper(partial(operator.call, _extend), LIST_EXTEND, updated=())
         update_wrapper(self, LIST_EXTEND, updated=())
 
     __call__ = staticmethod(partial(operator.call, _extend))
 
     def __get__(self, items: list[Any] | None, kind: type | None = None) -> Any:
-        if (here.sandbox is None and not here.sorts_sets) or is_at_method_call(sys._getframe(1)):
+        is_checked = here.sandbox is not None or here.sorts_sets
+        if not is_checked or is_at_method_call(sys._getframe(1), "extend"):
             return LIST_EXTEND.__get__(items, kind)
-        return self if items is None else MethodType(self._method, items)
+        return self if items is None else MethodType(_EXTEND, items)
 
 
 def _from_keys(real: Any, kind: type, keys: Any, value: Any = None, /) -> Any:
@@ -230,11 +241,17 @@ _METHODS: dict[tuple[type, str], Any] = {
     (frozenset, "__iter__"): _iterate,
     (set, "pop"): _pop,
 }
-for _kind in _DICTS:
-    _METHODS[_kind, "fromkeys"] = classmethod(partial(_from_keys, vars(_kind)["fromkeys"]))
+register(_SET_POP, _pop)
+# Each lookup makes a new method, so `early_bindings.py` finds a stored one in this list.
+FROM_KEYS = [kind.fromkeys for kind in _DICTS]
+for _kind, _real in zip(_DICTS, FROM_KEYS, strict=True):
+    _ours = partial(_from_keys, vars(_kind)["fromkeys"])
+    _METHODS[_kind, "fromkeys"] = classmethod(_ours)
+    register(_real, MethodType(_ours, _kind))
 if LISTS_READ_SETS_DIRECTLY:
     _METHODS[list, "__init__"] = _fill_list
     _METHODS[list, "extend"] = _ExtendLookup()
+    register(LIST_EXTEND, _METHODS[list, "extend"])
     _METHODS[set, "__repr__"] = _text
     _METHODS[frozenset, "__repr__"] = _text
     # In `list(map(os.urandom, sizes))`, a sandbox must see the caller of `list`, not happysim.
@@ -297,6 +314,9 @@ class _SetMethods:
         self.holders: dict[object, frozenset[str] | None] = {}
         self._lock = threading.RLock()
         self._patches = [_patch_of(kind, name, ours) for (kind, name), ours in _METHODS.items()]
+        read = partial(_COPIERS.get, MethodType)
+        write = partial(_COPIERS.__setitem__, MethodType)
+        self._patches.append(Patch(CALLS, read, write, _COPY_METHOD, _copy_method))
         of_sets = [(kind, name) for kind, name in _METHODS if kind in _SETS]
         self._slots = PythonSlots((kind, name) for kind, name in of_sets if name.startswith("__"))
 

@@ -246,11 +246,6 @@ def _unseen_in(hidden: HiddenState) -> str:
     if place := hidden.suspects.mutated_cache():
         text = f"handlers change a result in {place.text}"
         return _gap_unless(_waiver_of(place, hidden), text)
-    if hidden.set_readers:
-        return sampled(
-            f"the model uses a stored `{min(hidden.set_readers)}`, which would not sort a set; "
-            "store a lambda that calls it"
-        )
     return ""
 
 

@@ -13,6 +13,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
+from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.ownership import Ownership
 from happysim.sandbox.suspect_state import SuspectState, texts_of
 from happysim.spec.property import PropertyError
@@ -41,6 +42,7 @@ class StatelessnessCheck:
         self._count = 0
         self._recorded: list[tuple[Sequence[World], bool]] = []
         self._kept: list[tuple[Sequence[World], bool]] = []
+        rebind_from(function)
         self._variables = SuspectState.named_by([function], Ownership.of(function))
 
     def note(self, worlds: Sequence[World], passed: bool) -> None:
