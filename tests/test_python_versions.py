@@ -7,6 +7,7 @@ import itertools
 import multiprocessing
 import subprocess
 import sys
+from unittest.mock import Mock
 
 import pytest
 
@@ -22,7 +23,7 @@ from happysim import (
 )
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.programs.heap.fingerprint import digest
-from happysim.sandbox import code_observer, stacks
+from happysim.sandbox import code_observer, lazy_imports, stacks
 from happysim.sandbox.cpython import constants_in, instructions
 from happysim.sandbox.lazy_imports import resolve_lazy_imports
 from happysim.sandbox.name_uses import name_uses
@@ -277,6 +278,15 @@ is_even = always(lambda: World.of(Walker("w")))(lambda world: world["w"].positio
 def test_a_lazy_import_is_not_hidden_state(load, tmp_path):
     (tmp_path / "strides.py").write_text("STRIDE = 2")
     assert check(load(LAZY).is_even, by=bfs()).holds
+
+
+def test_a_cap_that_interrupts_the_look_for_lazy_imports_spoils_no_later_one(monkeypatch):
+    modules = lazy_imports._Modules()
+    with monkeypatch.context() as patch:
+        patch.setattr(lazy_imports, "dict_of", Mock(side_effect=KeyboardInterrupt))
+        with pytest.raises(KeyboardInterrupt):
+            modules.candidates()
+    assert "__main__" in modules.candidates()
 
 
 @pytest.mark.skipif(sys.version_info < (3, 15), reason="needs lazy imports")

@@ -166,10 +166,14 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     for option, value in counts.items():
         if (type(value) is not int or value < 0) and (option, value) != ("overlaps", math.inf):
             raise ProtocolError(f"{where}: {option}={value!r}; expected an integer of at least 0")
-    flags = {"daemon": daemon, "reorder_timers": reorder_timers, "real_clocks": real_clocks}
-    flags[BETWEEN_CALLBACKS] = between_callbacks or False
+    flags: dict[str, object] = {
+        "daemon": daemon,
+        "reorder_timers": reorder_timers,
+        "real_clocks": real_clocks,
+    }
+    flags[BETWEEN_CALLBACKS] = between_callbacks
     for option, flag in flags.items():
-        if flag not in (True, False):
+        if flag not in (True, False, None):
             raise ProtocolError(f"{where}: {option}={flag!r}; expected True or False")
     if horizon != DEFAULT_HORIZON and not daemon:
         raise ProtocolError(f"{where}: horizon= only applies to a daemon; add daemon=True")

@@ -16,7 +16,7 @@ from builtins import id
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import cache, lru_cache
-from itertools import count
+from itertools import count, pairwise
 from typing import Any
 
 from happysim.sandbox.annotations import is_annotation_code
@@ -61,6 +61,7 @@ _SET_HANDLED = ctypes.PYFUNCTYPE(None, ctypes.py_object)(
 )
 # Whether `list(a_set)` and `[*a_set]` copy the table of the set, without an iterator.
 LISTS_READ_SETS_DIRECTLY = sys.version_info >= (3, 13)
+_STORES = frozenset({dis.opmap["STORE_GLOBAL"], dis.opmap["STORE_ATTR"]})
 _OF_CALL = (dis.opmap["CACHE"], dis.opmap["EXTENDED_ARG"])
 
 
@@ -204,10 +205,16 @@ def global_names_in(code: types.CodeType) -> frozenset[str]:
     return frozenset(step.argval for step in named if step.opname.endswith(_OF_GLOBALS))
 
 
-def assigned_globals(code: types.CodeType) -> set[str]:
-    """Return the names of the globals that `code` itself assigns to."""
-    steps = dis.get_instructions(code) if dis.opmap["STORE_GLOBAL"] in code.co_code[::2] else ()
-    return {step.argval for step in steps if step.opname == "STORE_GLOBAL"}
+def assigned_names(code: types.CodeType) -> set[str]:
+    """Return the globals that `code` itself assigns to, and the attributes of all but `self`."""
+    names: set[str] = set()
+    if _STORES.isdisjoint(code.co_code[::2]):  # Disassembling it takes far longer.
+        return names
+    for previous, step in pairwise(dis.get_instructions(code)):
+        loaded = previous.argval[-1:] if type(previous.argval) is tuple else (previous.argval,)
+        if step.opname == "STORE_GLOBAL" or (step.opname == "STORE_ATTR" and loaded != ("self",)):
+            names.add(step.argval)
+    return names
 
 
 def closure_of(function: Any) -> dict[str, Any]:

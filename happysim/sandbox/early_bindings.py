@@ -30,7 +30,7 @@ from happysim.sandbox.intercept import (
 )
 from happysim.sandbox.other_tools import namespace_of
 from happysim.sandbox.patching import ABSENT, CALLS, CLOCKS, ORIGINALS, PATCHES, REPLACED, Patch
-from happysim.sandbox.set_reads import FROM_KEYS
+from happysim.sandbox.set_reads import intercepted_method, real_method
 
 # Limits that keep the walk short if code names a large data structure.
 _OBJECTS_MAX, _ITEMS_MAX = 20_000, 200
@@ -367,8 +367,8 @@ def intercepted(value: Any) -> Any:
         return _rewrapped(intercepted, value)
     if id(value) in REPLACED:
         return intercepted(REPLACED[id(value)])
-    if type(value) is BuiltinFunctionType and value in FROM_KEYS:
-        return REPLACED[id(FROM_KEYS[FROM_KEYS.index(value)])]
+    if type(value) is BuiltinFunctionType and (method := intercepted_method(value)):
+        return method
     if type(value) is MethodType and id(value.__func__) in REPLACED:
         return MethodType(intercepted(value.__func__), value.__self__)
     if type(value) is MethodType and id(value.__func__) in METHOD_SHIMS:
@@ -382,6 +382,8 @@ def original(value: Any) -> Any:
     """Return the function that happysim's `value` replaces, or else `value`."""
     if id(value) in ORIGINALS:
         return original(ORIGINALS[id(value)])
+    if type(value) is MethodType and (method := real_method(value)):
+        return method
     if type(value) is MethodType and (patch := _datetime_patch(value)):
         return patch.real.__get__(None, patch.owner)
     return _rewrapped(original, value)

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple, TypeVar
 from happysim.errors import DeterminismError
 from happysim.sandbox.cached_results import MutatedResults
 from happysim.sandbox.code_observer import CodeObserver
-from happysim.sandbox.cpython import ATOMS, assigned_globals, nested_code
+from happysim.sandbox.cpython import ATOMS, nested_code
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.named_places import (
     AttributeNames,
@@ -177,9 +177,7 @@ class HiddenState:
         walk = Walk(self.ownership)
         walk.follow(functions)
         self._of_properties.update(walk.places)
-        modules = [code.__module__ for code in walk.visited]
-        modules += [place.owner for place in walk.library_places]
-        self._packages_of_properties.update(str(name).partition(".")[0] for name in modules)
+        self._packages_of_properties |= walk.libraries
 
     def is_read_by_property(self, place: Place) -> bool:
         """Return whether a property names the suspect `place`, or the library that has it."""
@@ -219,7 +217,7 @@ class HiddenState:
             self.unwatched.add(f"the package `{package_of(frame)}`")
             if not self._may_suspect(package_of(frame)):
                 return True
-            self._watch_library(variables_of_library(frame, self.ownership), assigned_globals(code))
+            self._watch_library(variables_of_library(frame, self.ownership))
             if function is None or id(code) in self._inner_code:
                 return True
             self._note_call(code, function)
@@ -251,19 +249,16 @@ class HiddenState:
             return False
         return package not in _OF_VALUES and not is_ignored(package, self.ownership)
 
-    def _watch_library(
-        self, variables: Mapping[Place, Callable[[], Any]], assigned: Container[str] = ()
-    ) -> None:
-        """Add the `variables` of libraries to the suspects; functions only if `assigned` to."""
+    def _watch_library(self, variables: Mapping[Place, Callable[[], Any]]) -> None:
+        """Add the `variables` of libraries to the suspects."""
         for place, look in variables.items():
             key = place.name, id(_holder_of(look))  # Two functions may share a cell.
             if key in self._of_libraries or not self._may_suspect(place.owner.partition(".")[0]):
                 continue
-            if type(look()) not in CODE or place.name in assigned:
-                self._of_libraries[key] = look
-                self.library_places.add(place)
-                if not self._is_allowed(place):
-                    self.suspects.add(place, look, is_of_library=True)
+            self._of_libraries[key] = look
+            self.library_places.add(place)
+            if not self._is_allowed(place):
+                self.suspects.add(place, look, is_of_library=True)
 
     def _arm(self) -> None:
         """Begin to compare the new variables after each call, and the opaque objects in them."""

@@ -57,7 +57,8 @@ class _Modules:
         """Return the names of all modules that may have a lazy import."""
         modules = list(sys.modules.values())
         kept = self._unchanged(modules)
-        self._modules = modules
+        # In this order, a cap on time that interrupts the loop only makes the next call repeat it.
+        del self._modules[kept:]
         del self._specs[kept:]
         for module in modules[kept:]:
             variables = dict_of(module)
@@ -65,6 +66,7 @@ class _Modules:
             if _LAZY_IMPORT in map(type, list(variables.values())):
                 named = sys.modules.copy().items()
                 self._candidates.update(name for name, other in named if other is module)
+        self._modules = modules
         for frame, _ in walk_stack(sys._getframe()):
             if frame.f_code.co_name == "<module>":  # It may have more imports below.
                 self._candidates.add(str(frame.f_globals.get("__name__")))

@@ -15,7 +15,14 @@ from typing import Any
 from happysim.sandbox.annotations import is_annotation_code
 from happysim.sandbox.cached_results import CACHED, MutatedResults, caches_in
 from happysim.sandbox.class_cache import cache_by_node_class
-from happysim.sandbox.cpython import ATOMS, global_names_in, imports_in, names_in, nested_code
+from happysim.sandbox.cpython import (
+    ATOMS,
+    assigned_names,
+    global_names_in,
+    imports_in,
+    names_in,
+    nested_code,
+)
 from happysim.sandbox.function_marks import HANDLES
 from happysim.sandbox.other_tools import namespace_of
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
@@ -82,12 +89,14 @@ class Walk:
 
     It skips the classes and functions that are `known`. It `has_lookups` if that code may get a
     function by a computed name, or from an object that cannot be inspected. Its
-    `library_places` are the globals that it names in a library's module.
+    `library_places` are the globals that it names in a library's module, and its `libraries` are
+    the top-level packages of all such code.
     """
 
     def __init__(self, ownership: Ownership, known: Container[Any] = ()) -> None:
         self.places: _Places = {}
         self.library_places: _Places = {}
+        self.libraries: set[str] = set()
         self.visited: set[Any] = set()
         self.unwatched: set[str] = set()
         self.has_lookups = False
@@ -105,9 +114,7 @@ class Walk:
         if function not in self._known:
             self.visited.add(function)
             self.follow(self._in_function(function))
-        if code.co_argcount:  # A method can change its class through `self` or `cls`.
-            first = variables_of(frame).get(code.co_varnames[0])
-            self.follow([first if issubclass(type(first), type) else type(first)])
+        self.follow([_class_of_call(frame)])  # A method can change it through `self` or `cls`.
 
     def follow(self, roots: Iterable[Any]) -> None:
         """Follow `roots` through attributes and containers, and code through its names."""
@@ -137,10 +144,17 @@ class Walk:
                     self.has_lookups = True
                 pending += [type(value), *(parts or [])[:PARTS_MAX]]
 
+    def _notes_library(self, module: object) -> bool:
+        """Return whether the name `module` is a library's, and if so add it to `libraries`."""
+        is_library = self._ownership.of_module(module) is Owner.LIBRARY
+        if is_library:
+            self.libraries.add(str(module).partition(".")[0])
+        return is_library
+
     def _add_cache(self, cached: Any) -> None:
         """Add the results of the function `cached`."""
         place = _place_of_cache(cached)
-        if self._ownership.of_module(cached.__module__) is Owner.LIBRARY:
+        if self._notes_library(cached.__module__):
             self.library_places[place] = Cache(cached)
         if is_followed(cached.__module__, self._ownership):
             if self._ownership.of_module(cached.__module__) is Owner.USER:
@@ -153,7 +167,7 @@ class Walk:
         if code in self.visited or code in self._known:
             return []
         self.visited.add(code)
-        if isinstance(code, type) and self._ownership.of_module(code.__module__) is Owner.LIBRARY:
+        if self._notes_library(code.__module__) and isinstance(code, type):
             self.library_places |= _caches_of_class(code)
         if not is_followed(code.__module__, self._ownership) or _is_stateless(code):
             return []
@@ -172,8 +186,8 @@ class Walk:
         for module in values:
             if type(module) is ModuleType:
                 space = vars(module)
-                if self._ownership.of_module(space.get("__name__")) is Owner.LIBRARY:
-                    self.library_places |= _named_globals(function.__code__, space)
+                if self._notes_library(space.get("__name__")):
+                    self.library_places |= _named_globals(space, names_in(function.__code__))
         return values
 
 
@@ -288,35 +302,54 @@ def _in_globals(
 
 
 def variables_of_library(frame: FrameType, ownership: Ownership) -> _Places:
-    """Return the globals and class attributes that the library's function in `frame` names."""
+    """Return the globals and class attributes that the library's function in `frame` names.
+
+    One that is absent, or that holds code, counts only if this function may assign to it.
+    """
     code = frame.f_code
     names = {name for name in names_in(code) if name[:2] != "__"}
+    assigned = names & assigned_names(code)
     spaces = [frame.f_globals, *_imported(code, frame.f_globals)]
     # A method's own class is a global too, which it reaches through `self` or `cls`.
-    holders = [frame.f_globals.get(code.co_qualname.partition(".")[0])]
+    holders = [frame.f_globals.get(code.co_qualname.partition(".")[0]), _class_of_call(frame)]
     found: _Places = {}
     seen: set[int] = set()
     for space in spaces:
         if id(space) in seen or ownership.of_module(space.get("__name__")) is not Owner.LIBRARY:
             continue
         seen.add(id(space))
-        found |= _named_globals(code, space)
+        has_computed_name = "setattr" in names and space is not frame.f_globals
+        found |= _named_globals(space, space if has_computed_name else names, assigned)
         values = [space[name] for name in sorted(names & space.keys())]
         spaces += [namespace_of(value) for value in values if issubclass(type(value), ModuleType)]
         holders += values
     classes: list[Any] = [holder for holder in holders if issubclass(type(holder), type)]
     for kind in (base for holder in classes for base in holder.__mro__):
         if ownership.of_module(kind.__module__) is Owner.LIBRARY:
-            found |= _named_attributes(kind, names) | _caches_of_class(kind)
+            found |= _named_attributes(kind, names, assigned) | _caches_of_class(kind)
     return found
 
 
-def _named_attributes(kind: type, names: set[str]) -> _Places:
-    """Return the attributes of the class `kind` that have one of `names`, without methods."""
+def _class_of_call(frame: FrameType) -> type | None:
+    """Return the first argument of the call in `frame` if that is a class, or else its class."""
+    code = frame.f_code
+    if not code.co_argcount:
+        return None
+    first: Any = variables_of(frame).get(code.co_varnames[0])
+    kind: type = first if issubclass(type(first), type) else type(first)
+    return kind
+
+
+def _named_attributes(kind: type, names: set[str], assigned: set[str]) -> _Places:
+    """Return the `assigned` attributes of the class `kind`, and the `names` that hold data."""
     members = vars(kind)
-    named = sorted(names & members.keys())
-    data = [name for name in named if not hasattr(type(members[name]), "__get__")]
-    return {_class_attribute(kind, name): ClassAttribute(kind, name) for name in data}
+    data = {name for name in names & members.keys() if not _is_code_of_class(members[name])}
+    watched = sorted(data | assigned)
+    return {_class_attribute(kind, name): ClassAttribute(kind, name) for name in watched}
+
+
+def _is_code_of_class(member: object) -> bool:
+    return type(member) in CODE or hasattr(type(member), "__get__")
 
 
 def _caches_of_class(kind: type) -> _Places:
@@ -327,11 +360,14 @@ def _place_of_cache(cached: Any) -> Place:
     return _part_of(cached, "cache", f"the cache of `{cached.__qualname__}`")
 
 
-def _named_globals(code: CodeType, space: dict[str, Any]) -> _Places:
-    """Return those among the globals `space` that have one of the names in `code`."""
+def _named_globals(
+    space: dict[str, Any], names: Iterable[str], assigned: Container[str] = ()
+) -> _Places:
+    """Return the globals `names` of `space`. Those that hold code must be `assigned`."""
     module = str(space.get("__name__"))
-    names = sorted(names_in(code) & space.keys())
-    return {_global(module, name): Global(space, name) for name in names if name[:2] != "__"}
+    named = sorted(name for name in space.keys() & names if name[:2] != "__")
+    watched = [name for name in named if name in assigned or type(space[name]) not in CODE]
+    return {_global(module, name): Global(space, name) for name in watched}
 
 
 def _imported(code: CodeType, space: dict[str, Any]) -> Iterator[dict[str, Any]]:
@@ -350,10 +386,10 @@ def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list
 
 
 def variables_held_by(function: FunctionType) -> _Places:
-    """Return the closure variables, the attributes and the defaults of `function`."""
+    """Return the closure variables, the attributes and the defaults of `function`, but no code."""
     found: _Places = {}
     _held_by(function, found)
-    return found
+    return {place: look for place, look in found.items() if type(look()) not in CODE}
 
 
 def _held_by(function: FunctionType, found: _Places) -> list[Any]:

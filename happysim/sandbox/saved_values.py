@@ -58,6 +58,13 @@ class ClassAttribute(Attribute):
     def __call__(self) -> Any:
         return vars(self.owner).get(self.name)
 
+    def saved(self) -> Undo:
+        return super().saved() if self.name in vars(self.owner) else self._remove
+
+    def _remove(self) -> None:
+        if self.name in vars(self.owner):
+            delattr(self.owner, self.name)
+
 
 def saved_contents(value: Any) -> Undo:
     """Return a function that gives `value` its present items or attributes again."""

@@ -14,10 +14,11 @@ import copy
 import operator
 import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial, update_wrapper
-from types import FrameType, MethodType
+from itertools import islice
+from types import BuiltinMethodType, ClassMethodDescriptorType, FrameType, MethodType
 from typing import Any
 
 from happysim.sandbox.cpython import (
@@ -147,10 +148,21 @@ def _fill_list(made: list[Any], /, *arguments: Any, **keywords: Any) -> None:
     _LIST_INIT(made, *arguments, **keywords)
 
 
+def has_set(elements: Iterable[Any]) -> bool:
+    """Return whether one of `elements` is a set or a tuple with one, which sorts only in part."""
+    for element in elements:
+        if issubclass(type(element), _SETS):
+            return True
+        if issubclass(type(element), tuple) and has_set(tuple.__iter__(element)):
+            return True
+    return False
+
+
 def _sorted(*arguments: Any, **keywords: Any) -> Any:
     is_of_set = len(arguments) == 1 and type(arguments[0]) in _SETS
-    # Only the ties of a key show a program the order.
-    if is_of_set and (keywords.get("key") is not None or is_in_handler()):
+    # Only the ties of a key show a program the order, and elements that cannot all be compared.
+    has_key = keywords.get("key") is not None
+    if is_of_set and (has_key or is_in_handler() or has_set(islice(_real_iterator(*arguments), 1))):
         arguments = (iter(arguments[0]),)
     return _SORTED.real(*arguments, **keywords)
 
@@ -242,16 +254,17 @@ _METHODS: dict[tuple[type, str], Any] = {
     (set, "pop"): _pop,
 }
 register(_SET_POP, _pop)
-# Each lookup makes a new method, so `early_bindings.py` finds a stored one in this list.
-FROM_KEYS = [kind.fromkeys for kind in _DICTS]
-for _kind, _real in zip(_DICTS, FROM_KEYS, strict=True):
-    _ours = partial(_from_keys, vars(_kind)["fromkeys"])
-    _METHODS[_kind, "fromkeys"] = classmethod(_ours)
-    register(_real, MethodType(_ours, _kind))
+# The function of ours for each built-in method that may have been bound before the check.
+_BOUND: dict[Any, Any] = {_SET_POP: _pop}
+for _kind in _DICTS:
+    _real = vars(_kind)["fromkeys"]
+    _BOUND[_real] = update_wrapper(partial(_from_keys, _real), _real, updated=())
+    _METHODS[_kind, "fromkeys"] = classmethod(_BOUND[_real])
 if LISTS_READ_SETS_DIRECTLY:
     _METHODS[list, "__init__"] = _fill_list
     _METHODS[list, "extend"] = _ExtendLookup()
     register(LIST_EXTEND, _METHODS[list, "extend"])
+    _BOUND[LIST_EXTEND] = _EXTEND
     _METHODS[set, "__repr__"] = _text
     _METHODS[frozenset, "__repr__"] = _text
     # In `list(map(os.urandom, sizes))`, a sandbox must see the caller of `list`, not happysim.
@@ -263,6 +276,28 @@ if LISTS_READ_SETS_DIRECTLY:
     _SORTED = RedirectedBuiltin(sorted, _sorted)
     _IADD = RedirectedBuiltin(operator.iadd, _iadd)
     _ICONCAT = RedirectedBuiltin(operator.iconcat, _iconcat)
+
+
+def intercepted_method(method: BuiltinMethodType) -> Any:
+    """Return our replacement for the bound `method`, if that reads a set directly, or else None."""
+    owner = method.__self__
+    for real, ours in _BOUND.items():
+        if method.__name__ == real.__name__ and method == _bound(real, owner):
+            return MethodType(ours, owner)
+    return None
+
+
+def real_method(method: MethodType) -> Any:
+    """Return the bound method that `method` replaces, or None."""
+    reals = (real for real, ours in _BOUND.items() if ours is method.__func__)
+    return next((_bound(real, method.__self__) for real in reals), None)
+
+
+def _bound(real: Any, owner: Any) -> Any:
+    """Return the built-in method `real` of the object or class `owner`, if it has that."""
+    if type(real) is ClassMethodDescriptorType:
+        return real.__get__(None, owner) if owner is real.__objclass__ else None
+    return real.__get__(owner) if issubclass(type(owner), real.__objclass__) else None
 
 
 class _ListCalls:

@@ -64,6 +64,8 @@ _WORK_PER_CALL = 128
 _RESTORED_ITEMS_MAX = 2_000_000
 # The calls that may follow the first changes of other calls, about 1 s of work.
 _PAIRS_OF_CALLS_MAX = 10_000
+# The same for the changes after those. They multiply, also in any cache, so a proof needs none.
+_LATER_CALLS_MAX = 1000
 # The newest protocol under which buffers give their data as plain bytes.
 _PICKLE_PROTOCOL = 4
 _WEAK_DICTS = (WeakKeyDictionary, WeakValueDictionary)
@@ -406,22 +408,46 @@ class SuspectState:
         return sorted(untried)
 
     def _tries_each_first(self, calls: Sequence[RepeatedCall], places: list[Place]) -> bool:
-        """Make all `calls` after each one that changes `places`. Return False if too many do."""
-        versions: list[_Version] = []
-        summaries = []
+        """Make all `calls` after each one that changes `places`. Return False if too many do.
+
+        If they are few, so it is after any sequence of those.
+        """
+        summaries: list[object] = []
+        versions = self._versions_after(self._first, calls, places, summaries, _PAIRS_OF_CALLS_MAX)
+        if len(versions) * len(calls) > _PAIRS_OF_CALLS_MAX:
+            return False
+        for version in versions:  # It grows meanwhile.
+            if not _makes_all(calls, version, may_raise=True):
+                return False
+            versions += self._versions_after(version, calls, places, summaries, _LATER_CALLS_MAX)
+        return True
+
+    def _versions_after(
+        self,
+        start: _Version,
+        calls: Sequence[RepeatedCall],
+        places: list[Place],
+        summaries: list[object],
+        calls_max: int,
+    ) -> list[_Version]:
+        """Return the new versions that one of `calls` makes of `start`, and add their `summaries`.
+
+        Stop once it would take over `calls_max` calls to try all that have a summary.
+        """
+        versions = []
         for make_call in calls:
-            self._first.restore()
+            if len(summaries) * len(calls) > calls_max:
+                break
+            start.restore()
             make_call()
-            if not self._first.changed():
+            if not start.changed():
                 continue
             version = self._present()
             summary = [version.summary(place) for place in places]
             if summary not in summaries:
                 summaries.append(summary)
                 versions.append(version)
-            if len(versions) * len(calls) > _PAIRS_OF_CALLS_MAX:
-                return False
-        return all(_makes_all(calls, version, may_raise=True) for version in versions)
+        return versions
 
     def growing_places(self, calls: Sequence[RepeatedCall]) -> list[Place]:
         """Return the variables that go on changing if `calls` are repeated, unlike a cache."""

@@ -184,3 +184,35 @@ def test_a_doubt_near_a_saved_run_is_one_of_the_check_and_of_the_replay(front, m
     assert replayed() == 3
     assert front(fixed.replace('Safe("safe")', 'Safe("safe"), allows=["vacuous:planted"]'))[0] == 2
     assert replayed() == 0
+
+
+VARIANTS = """
+from happysim import Node, World, action, always
+
+class Counter(Node):
+    limit: int
+    count: int = 0
+
+    @action(when=lambda self: self.count < self.limit)
+    def add(self, host):
+        self.count += 1
+        assert self.count <= 2
+
+def variant(limit):
+    def counter():
+        return World.of(Counter("c", limit))
+    return always(counter)(lambda world: world["c"].count < 5)
+
+first = variant($FIRST)
+second = variant($SECOND)
+"""
+
+
+@pytest.mark.parametrize("limits", ["32", "23"])
+def test_an_exception_fails_no_other_closure_of_its_scenario(front, limits, pytester):
+    model = VARIANTS.replace("$FIRST", limits[0]).replace("$SECOND", limits[1])
+    for _ in range(2):
+        assert front(model)[0] == 1
+    (trace,) = pytester.path.rglob("*.trace")
+    with fresh_imports(pytester.path):
+        assert main(["replay", str(trace)]) == 1

@@ -571,6 +571,7 @@ def test_extend_is_still_a_method_of_its_list():
         create_autospec(list, instance=True).extend([1])
         deepcopy(method)([1])
         assert listed == [1]
+        assert STORED["keys"].__name__ == "fromkeys"
         assert list.extend is STORED["extend"]
         names = method.__name__, list.extend.__name__
         return method == listed.extend and method.__self__ is listed and set(names) == {"extend"}
@@ -588,3 +589,25 @@ def test_a_method_that_only_a_property_has_stored_sorts_a_set():
         return list(stored[0](set(world["a"].last))) == list(world["a"].last)
 
     assert check(is_sorted, by=bfs()).holds
+
+
+class Collector:
+    def __init__(self):
+        self.items = []
+        self.add = self.items.extend
+
+
+class Collecting(Node):
+    collector: Any
+
+    @action(when=lambda self: len(self.collector.items) < 3)
+    def collect(self, host):
+        self.collector.add([1])
+
+
+def test_an_adopted_object_may_store_the_extend_of_its_list():
+    def collecting():
+        return World.of(Collecting("a", adopt(Collector())))
+
+    verdict = check(always(collecting)(lambda world: len(world["a"].collector.items) < 3), by=bfs())
+    assert len(verdict.schedule) == 3

@@ -201,6 +201,36 @@ class Derived(Base):
 in_base_class = Derived.flag
 
 
+class Levels:
+    level = False
+
+
+class OwnLevels(Levels):
+    pass
+
+
+def in_subclass(sets=None):
+    return _level_of(OwnLevels, sets)
+
+
+def _level_of(cls, sets):
+    if sets is not None:
+        cls.level = sets
+    return cls.level
+
+
+def in_hook_of_module(sets=None):
+    if sets is not None:
+        breaker_settings.hook = yes if sets else no
+    return breaker_settings.hook()
+
+
+def in_option(sets=None, name="is_set"):
+    if sets is not None:
+        setattr(breaker_settings, name, sets)
+    return getattr(breaker_settings, name)
+
+
 def yes():
     return True
 
@@ -253,7 +283,7 @@ def library(tmp_path, monkeypatch):
     folder = tmp_path / "site-packages"
     folder.mkdir()
     (folder / "breakers.py").write_text(LIBRARY)
-    (folder / "breaker_settings.py").write_text("is_set = False")
+    (folder / "breaker_settings.py").write_text("is_set = False\ndef hook(): return False")
     monkeypatch.syspath_prepend(folder)
     yield importlib.import_module("breakers")
     del sys.modules["breakers"]
@@ -525,7 +555,18 @@ def test_nor_does_a_read_in_a_step_that_is_too_late_to_be_repeated(library):
     assert not check(prop).holds
 
 
-@pytest.mark.parametrize("name", ["in_other_module", "in_base_class", "in_hook", "in_result"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "in_other_module",
+        "in_base_class",
+        "in_subclass",
+        "in_hook",
+        "in_hook_of_module",
+        "in_option",
+        "in_result",
+    ],
+)
 def test_nor_does_a_brief_value_that_a_library_keeps_elsewhere(library, name):
     flag = getattr(library, name)
     assert is_caught(lambda step: flag(step == 33), lambda: not flag(), steps=40)
@@ -561,6 +602,11 @@ def test_an_entry_without_those_that_were_added_before_is_an_error(library):
 
     with pytest.raises(DeterminismError, match="probably in the global `OWNERS`"):
         check_with(library.claim, read, steps=40)
+
+
+def test_so_are_two_of_three_entries(library):
+    with pytest.raises(DeterminismError, match="probably in the global `OWNERS`"):
+        check_with(library.claim, lambda: set(library.OWNERS) != {2, 3}, steps=3)
 
 
 def test_a_cache_that_too_many_steps_fill_makes_a_sample(library):

@@ -345,7 +345,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         first = [*islice(elements, ELEMENTS_MAX)]
         # A stored one loses the order of insertion, which decides between colliding numbers.
         is_fixed = _iterates_sorted(first) if is_subclass else order_of(first) is Order.FIXED
-        if not is_fixed and sees_order(caller):
+        if not is_fixed and sees_order(caller, first):
             if all(type(element) in (str, bytes) for element in first):
                 self.seen_sets |= {frozenset(first)}
             self._note_hash_seed()

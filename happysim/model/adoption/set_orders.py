@@ -20,10 +20,12 @@ from weakref import ref
 from happysim.model.site import Site
 from happysim.sandbox.cpython import is_at_loop
 from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.set_reads import has_set
 from happysim.sandbox.source_files import nodes_in, source_of
 
 # The result of these does not depend on the order of their only argument, unless a key has ties.
-_ORDERLESS = frozenset({"sorted", "min", "max", "set", "frozenset", "len", "any", "all"})
+_COMPARING = frozenset({"sorted", "min", "max"})
+_ORDERLESS = _COMPARING | {"set", "frozenset", "len", "any", "all"}
 # These return the elements of a set or a folder, and do nothing else with their order.
 _LISTERS = frozenset({"list", "tuple", "listdir", "scandir", "iterdir", "glob"})
 # The items of these show the order of what they read, also if they are sorted afterwards.
@@ -91,39 +93,45 @@ def is_checked_code(frame: FrameType) -> bool:
     return package != "happysim" and package not in sys.stdlib_module_names
 
 
-def sees_order(caller: FrameType) -> bool:
-    """Return whether `caller` is user code that sees the order of the set that it reads."""
+def sees_order(caller: FrameType, elements: Iterable[object] = ()) -> bool:
+    """Return whether `caller` is user code that sees the order of the `elements` that it reads."""
     while caller.f_globals.get("__name__") in _HELPER_MODULES and caller.f_back is not None:
         caller = caller.f_back
-    return is_checked_code(caller) and not ignores_order(caller)
+    return is_checked_code(caller) and not ignores_order(caller, elements)
 
 
-def ignores_order(frame: FrameType) -> bool:
-    """Return whether `frame` reads a set or a folder only for a function such as `sorted`."""
-    return _ignores_order_at(frame.f_code, frame.f_code.co_filename, frame.f_lasti)
+def ignores_order(frame: FrameType, elements: Iterable[object] = ()) -> bool:
+    """Return whether `frame` reads a set or a folder only for a function such as `sorted`.
+
+    That function does show the order of `elements` that are sets, since few of those compare.
+    """
+    functions = _ORDERLESS - _COMPARING if has_set(elements) else _ORDERLESS
+    return _ignores_order_at(frame.f_code, frame.f_code.co_filename, frame.f_lasti, functions)
 
 
 @lru_cache(maxsize=1024)
-def _ignores_order_at(code: CodeType, file: str, offset: int) -> bool:
+def _ignores_order_at(code: CodeType, file: str, offset: int, functions: frozenset[str]) -> bool:
     position = next(islice(code.co_positions(), offset // 2, None))
-    reads = sandboxed(None, _orderless_reads, source_of(file))
+    reads = sandboxed(None, _orderless_reads, source_of(file), functions)
     # A loop may have the position of its iterable, as in `for x in set(names)`.
     return (position, is_at_loop(code, offset)) in reads
 
 
 @lru_cache(maxsize=32)
-def _orderless_reads(source: str) -> frozenset[tuple[tuple[int | None, ...], bool]]:
-    reads = (read for node in nodes_in(source) for read in _orderless_parts(node))
+def _orderless_reads(
+    source: str, functions: frozenset[str]
+) -> frozenset[tuple[tuple[int | None, ...], bool]]:
+    reads = (read for node in nodes_in(source) for read in _orderless_parts(node, functions))
     return frozenset(
         ((part.lineno, part.end_lineno, part.col_offset, part.end_col_offset), is_loop)
         for part, is_loop in reads
     )
 
 
-def _orderless_parts(node: ast.AST) -> Iterator[_Read]:
+def _orderless_parts(node: ast.AST, functions: frozenset[str]) -> Iterator[_Read]:
     """Yield the reads in `node` that may iterate, although its value ignores their order."""
     match node:
-        case ast.Call(func=ast.Name(id=name), args=[argument]) if name in _ORDERLESS:
+        case ast.Call(func=ast.Name(id=name), args=[argument]) if name in functions:
             has_key = any(keyword.arg != "reverse" for keyword in node.keywords)
             if not (has_key or _called(argument) in _ORDERED_ITEMS):
                 yield _Read(node)

@@ -21,7 +21,7 @@ from happysim.programs.fidelity.system import SET_ORDER
 from happysim.programs.frames import is_aside, place
 from happysim.programs.heap.isolated_modules import is_own
 from happysim.sandbox.cpython import locals_of
-from happysim.sandbox.ownership import Ownership, package_of
+from happysim.sandbox.ownership import Owner, Ownership, owner_of_file, package_of
 from happysim.sandbox.set_reads import FROZENSET_ITER, SET_ITER
 
 # These iterate over a set for their caller.
@@ -32,6 +32,7 @@ _SERIALIZERS = {
     "pydantic.main": ("model_dump", "model_dump_json"),
     "pydantic.type_adapter": ("dump_python", "dump_json"),
 }
+_WRAPPERS_OF_REPR = ("reprlib", "dataclasses")
 _EXECUTORS = "concurrent.futures._base"
 # Between a program and `Executor.map`.
 _SHIMS_OF_MAP = frozenset({"_map", "call"})
@@ -63,7 +64,7 @@ def observe(config: ProgramConfig, elements: Iterable[object], caller: FrameType
         reader = _giver_of(first, caller, config.ownership)
     if reader is None or order_of(first) is Order.FIXED or is_aside():
         return
-    if not ignores_order(caller):
+    if not ignores_order(caller, first):
         config.notes.gaps.add(SET_ORDER.note(place(reader)))
 
 
@@ -99,6 +100,11 @@ def _is_helper(frame: FrameType) -> bool:
     module = frame.f_globals.get("__name__")
     if module in _HELPER_MODULES or (module == _EXECUTORS and frame.f_code.co_name == "map"):
         return True
+    # The `__repr__` of a dataclass is generated, and is wrapped by a guard against recursion.
+    if module in _WRAPPERS_OF_REPR and frame.f_code.co_name == "wrapper":
+        return True
+    if owner_of_file(frame.f_code.co_filename) is Owner.GENERATED:
+        return frame.f_code.co_name == "__repr__"
     return _is_of_engine(frame) and frame.f_code.co_name in _SHIMS_OF_MAP
 
 

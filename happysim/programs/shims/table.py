@@ -18,6 +18,7 @@ from happysim.programs.shims import (
     compression,
     exit_callbacks,
     multiprocess,
+    pickled_sets,
     process_settings,
     processes,
     sockets,
@@ -77,6 +78,7 @@ _SHIMS: dict[str, Mapping[str, Shim]] = {
     },
     **multiprocess.SHIMS,
     "multiprocessing.util": processes.OF_MULTIPROCESSING,
+    "pickle": pickled_sets.SHIMS,
     "zlib": compression.SHIMS,
 }
 

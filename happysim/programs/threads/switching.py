@@ -58,6 +58,7 @@ from happysim.programs.threads.traced_code import (
     COPYING_MODULES,
     is_between_rounds,
     is_container_method,
+    is_job,
     is_never_traced,
     is_of_command_line,
 )
@@ -527,10 +528,11 @@ class ThreadScheduler:
                 return self._trace_line
         if self.preemptions < self.loop.config.preemptions:
             caller = frame.f_back
-            if caller is not None and caller.f_trace is not None:
+            is_inside_line = caller is not None and caller.f_trace is not None
+            if caller is not None and is_inside_line:
                 self._trace_operator(frame, caller)
-                if module in COPYING_MODULES:
-                    return self._trace_round
+            if module in COPYING_MODULES and (is_inside_line or is_job(frame)):
+                return self._trace_round
         return None
 
     def _trace_round(self, frame: FrameType, event: str, argument: object) -> Any:

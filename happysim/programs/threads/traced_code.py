@@ -13,6 +13,13 @@ _CACHED_PROPERTY = "functools", "cached_property.__get__"
 _EMULATION = "happysim.programs.", "happysim.sandbox."
 # These loop over their caller's data, which another thread may change between two rounds.
 COPYING_MODULES = frozenset({"copy", "dataclasses", "json", "json.encoder"})
+# The other loops of `dataclasses` are over the fields of a class.
+_CONVERTERS = "_asdict_inner", "_astuple_inner"
+# These call the target of a thread, or a job.
+_JOB_RUNNERS = frozenset(
+    {"threading", "concurrent.futures.thread", "anyio._backends._asyncio"}
+    | {"happysim.programs.threads.executor"}
+)
 _FOR_ITER = dis.opmap["FOR_ITER"]
 
 
@@ -39,5 +46,14 @@ def is_container_method(frame: FrameType) -> bool:
 
 
 def is_between_rounds(frame: FrameType) -> bool:
-    """Return whether `frame` is about to take the next item of a loop."""
-    return frame.f_code.co_code[frame.f_lasti] == _FOR_ITER
+    """Return whether `frame` is about to take the next item of a loop over its caller's data."""
+    code = frame.f_code
+    is_of_dataclasses = frame.f_globals.get("__name__") == "dataclasses"
+    if is_of_dataclasses and not code.co_qualname.startswith(_CONVERTERS):
+        return False
+    return code.co_code[frame.f_lasti] == _FOR_ITER
+
+
+def is_job(frame: FrameType) -> bool:
+    """Return whether `frame` is the target of a thread, or a job of an executor."""
+    return frame.f_back is not None and frame.f_back.f_globals.get("__name__") in _JOB_RUNNERS

@@ -131,11 +131,13 @@ def home_of(prop: Property) -> str:
         if value is prop:
             return f"{module_name}:{name}"
         if prop.sort is Sort.NO_RAISE and _is_over(value, prop.scenario):
-            if not value.name.endswith("]") or "." not in name:
+            is_of_suite = value.name.endswith("]") and "." in name
+            if not (is_of_suite or _has_namesake(value.scenario, module_name)):
                 return f"{module_name}:{NO_RAISE}"
-            # The scenarios of two suites have the same names.
+            # The scenarios of two suites have the same names, and so do two closures.
             if value.scenario.function is prop.scenario.function:
-                return f"{module_name}:{no_raise_beside(name)}"
+                beside = no_raise_beside(name) if is_of_suite else f"{name}.{NO_RAISE}"
+                return f"{module_name}:{beside}"
         if not originals and _is_error_recording_copy(prop, value):
             return f"{module_name}:{name}"  # No later one can be more alike.
         if _is_loosened(prop, value) or _is_error_recording_copy(prop, value):
@@ -224,6 +226,14 @@ def _is_error_recording_copy(prop: Property, value: Property) -> bool:
         and value.function is prop.function
         and (value.sort, value.name, value.must_break) == (prop.sort, prop.name, prop.must_break)
         and (value.scenario, value.liveness) == (prop.scenario, prop.liveness)
+    )
+
+
+def _has_namesake(scenario: Scenario, module_name: str) -> bool:
+    """Return whether a variable of that module is a property of another function of this name."""
+    others = (prop.scenario for _, _, prop in _variables_in([module_name]))
+    return any(
+        other.name == scenario.name and other.function is not scenario.function for other in others
     )
 
 

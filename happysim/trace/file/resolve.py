@@ -183,6 +183,8 @@ def _find(module: ModuleType, name: str, trace: Trace) -> Property:
                 return replace(each, case_of=each)  # The caller renames it.
             if name == no_raise_beside(key):
                 return no_handler_raises(each.scenario)
+        if name == f"{key}.{NO_RAISE}":
+            return no_handler_raises(each.scenario)
     if name == NO_RAISE:
         # Every scenario has it, but a function counts as a scenario only if a property or a
         # log mapping uses it.

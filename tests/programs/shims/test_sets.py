@@ -4,6 +4,7 @@ import asyncio
 import copy
 import itertools
 import json
+import pickle
 from collections import OrderedDict
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -58,8 +59,23 @@ def added_to_list():
     return listed
 
 
+POOL = set()
+TAKE = POOL.pop
+
+
+def pop_of_stored_method():
+    POOL.update(names())
+    TAKE()
+    POOL.clear()
+
+
 # In this process, each of these gives the same name whenever it is called outside a program.
 FIRSTS = {
+    "text of a dataclass": lambda: repr(Point(frozenset(names()))),
+    "pickle": lambda: pickle.dumps({"to": Member(names())}),
+    "sorted sets": lambda: [*map(sorted, sorted({frozenset("a"), frozenset("b")}))],
+    "least set": lambda: sorted(min({frozenset("a"), frozenset("b")})),
+    "bound pop": pop_of_stored_method,
     "iter": lambda: next(iter(names())),
     "for": first_in_loop,
     "list": lambda: list(names())[0],  # noqa: RUF015
@@ -330,3 +346,12 @@ def test_a_copy_of_a_set_keeps_the_proof():
 
     report, prop = report_on(main)
     assert report[prop].holds
+
+
+def test_pickle_keeps_the_proof_without_such_a_set_and_raises_as_in_python():
+    def main():
+        assert pickle.loads(pickle.dumps({"to": {1, 2}})) == {"to": {1, 2}}
+        with pytest.raises(TypeError, match="cannot pickle"):
+            pickle.dumps(name for name in "ab")
+
+    assert check(no_deadlock(lambda: World.of(program("p", main)))).holds

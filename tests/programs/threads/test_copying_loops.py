@@ -6,6 +6,7 @@ import io
 import json
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -55,3 +56,30 @@ def test_a_long_copy_takes_no_time():
         assert time.monotonic() == began
 
     assert verdict_on(read, preemptions=1).holds
+
+
+def in_pool(job, *arguments):
+    ThreadPoolExecutor().submit(job, *arguments)
+
+
+def in_thread(job, *arguments):
+    threading.Thread(target=job, args=arguments).start()
+
+
+@pytest.mark.parametrize("start", [in_pool, in_thread])
+def test_a_copy_that_is_the_whole_job_is_preempted_too(start):
+    def main():
+        hits = {"a": 1, "b": 2}
+        start(copy.deepcopy, hits)
+        hits["c"] = 3
+
+    verdict = check(no_deadlock(lambda: World.of(program("p", main))))
+    assert "RuntimeError ended" in verdict.reason
+
+
+def test_the_loops_over_the_fields_of_a_class_keep_the_proof():
+    def read(hits):
+        for _ in range(10):
+            dataclasses.replace(dataclasses.replace(Statistics(hits)))
+
+    assert verdict_on(read).holds

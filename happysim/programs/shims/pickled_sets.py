@@ -1,0 +1,44 @@
+"""Shows the sandbox the sets that a program pickles, because their bytes have their order."""
+
+from __future__ import annotations
+
+import gc
+import sys
+from collections.abc import Iterator
+from typing import Any
+
+from happysim.programs.shims.time_and_random import ProgramSandbox
+from happysim.sandbox.cpython import ATOMS
+from happysim.sandbox.set_reads import FROZENSET_ITER, SET_ITER
+from happysim.sandbox.value_summaries import CODE
+
+# Unique among live objects, like `id`, but it calls no audit hook.
+_address = object.__hash__
+# Between a shim and its caller is the frame of `install.py`.
+_CALLER_DEPTH = 2
+
+
+def _pickle(sandbox: ProgramSandbox, real: Any, obj: object, *args: Any, **kwargs: Any) -> Any:
+    result = real(obj, *args, **kwargs)
+    for held in _sets_in(obj):
+        elements = SET_ITER(held) if type(held) is set else FROZENSET_ITER(held)
+        sandbox.see_set_order(elements, sys._getframe(_CALLER_DEPTH), is_subclass=False)
+    return result
+
+
+def _sets_in(root: object) -> Iterator[Any]:
+    """Yield the built-in sets of several elements that `root` holds, other than through code."""
+    pending: list[Any] = [root]
+    seen = {}
+    while pending:
+        value = pending.pop()
+        kind = type(value)
+        if kind in ATOMS or kind in CODE or issubclass(kind, type) or _address(value) in seen:
+            continue
+        seen[_address(value)] = value
+        if kind in (set, frozenset) and len(value) > 1:
+            yield value
+        pending += gc.get_referents(value)
+
+
+SHIMS = {"pickle:dumps": _pickle, "pickle:dump": _pickle}
