@@ -45,6 +45,7 @@ _SET_POP = set.pop
 _SET_REPR = set.__repr__
 _FROZENSET_REPR = frozenset.__repr__
 _LIST_INIT = list.__init__
+_CALL: Any = operator.call
 # `frozendict` is new in Python 3.15.
 _DICTS = [kind for name, kind in vars(builtins).items() if name in ("dict", "frozendict")]
 
@@ -184,7 +185,7 @@ def _extend(items: list[Any], added: Any, /) -> None:
 
 
 # It calls through C, so that a paused thread is known to have operands that no frame shows.
-_EXTEND = update_wrapper(partial(operator.call, _extend), LIST_EXTEND, updated=())
+_EXTEND = update_wrapper(partial(_CALL, _extend), LIST_EXTEND, updated=())
 _COPIERS = vars(copy)["_deepcopy_dispatch"]
 _COPY_METHOD = _COPIERS[MethodType]
 
@@ -203,7 +204,7 @@ class _ExtendLookup:
     def __init__(self) -> None:
         update_wrapper(self, LIST_EXTEND, updated=())
 
-    __call__ = staticmethod(partial(operator.call, _extend))
+    __call__ = staticmethod(partial(_CALL, _extend))
 
     def __get__(self, items: list[Any] | None, kind: type | None = None) -> Any:
         is_checked = here.sandbox is not None or here.sorts_sets

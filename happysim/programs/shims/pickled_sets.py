@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import gc
+import logging
 import sys
 from collections.abc import Iterator
+from types import TracebackType
 from typing import Any
 
 from happysim.programs.shims.time_and_random import ProgramSandbox
@@ -14,6 +16,8 @@ from happysim.sandbox.value_summaries import CODE
 
 # Unique among live objects, like `id`, but it calls no audit hook.
 _address = object.__hash__
+# These are pickled by name, or left out as the traceback of an exception is.
+_UNPICKLED = (*CODE, logging.Logger, TracebackType)
 # Between a shim and its caller is the frame of `install.py`.
 _CALLER_DEPTH = 2
 
@@ -27,13 +31,13 @@ def _pickle(sandbox: ProgramSandbox, real: Any, obj: object, *args: Any, **kwarg
 
 
 def _sets_in(root: object) -> Iterator[Any]:
-    """Yield the built-in sets of several elements that `root` holds, other than through code."""
+    """Yield the built-in sets of several elements that `root` holds."""
     pending: list[Any] = [root]
     seen = {}
     while pending:
         value = pending.pop()
         kind = type(value)
-        if kind in ATOMS or kind in CODE or issubclass(kind, type) or _address(value) in seen:
+        if kind in ATOMS or issubclass(kind, _UNPICKLED) or _address(value) in seen:
             continue
         seen[_address(value)] = value
         if kind in (set, frozenset) and len(value) > 1:
