@@ -171,7 +171,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         "reorder_timers": reorder_timers,
         "real_clocks": real_clocks,
     }
-    flags[BETWEEN_CALLBACKS] = between_callbacks
+    flags["between_callbacks"] = between_callbacks
     for option, flag in flags.items():
         if flag not in (True, False, None):
             raise ProtocolError(f"{where}: {option}={flag!r}; expected True or False")
