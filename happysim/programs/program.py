@@ -166,12 +166,12 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     for option, value in counts.items():
         if (type(value) is not int or value < 0) and (option, value) != ("overlaps", math.inf):
             raise ProtocolError(f"{where}: {option}={value!r}; expected an integer of at least 0")
-    flags: dict[str, object] = {
+    flags = {
         "daemon": daemon,
         "reorder_timers": reorder_timers,
         "real_clocks": real_clocks,
+        "between_callbacks": between_callbacks,
     }
-    flags["between_callbacks"] = between_callbacks
     for option, flag in flags.items():
         if flag not in (True, False, None):
             raise ProtocolError(f"{where}: {option}={flag!r}; expected True or False")

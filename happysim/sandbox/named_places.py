@@ -159,7 +159,7 @@ class Walk:
         if is_followed(cached.__module__, self._ownership):
             if self._ownership.of_module(cached.__module__) is Owner.USER:
                 self.places[place] = MutatedResults(cached, self._ownership)
-            # The objects of libraries among its results are not compared.
+            # The objects of the standard library among its results are not compared.
             self.unwatched.add(place.text)
 
     def _in_code(self, code: type | FunctionType) -> list[Any]:

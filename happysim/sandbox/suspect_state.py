@@ -410,7 +410,7 @@ class SuspectState:
     def _tries_each_first(self, calls: Sequence[RepeatedCall], places: list[Place]) -> bool:
         """Make all `calls` after each one that changes `places`. Return False if too many do.
 
-        If they are few, so it is after any sequence of those.
+        If those are few, also make all `calls` after each sequence of them.
         """
         summaries: list[object] = []
         versions = self._versions_after(self._first, calls, places, summaries, _PAIRS_OF_CALLS_MAX)
