@@ -48,7 +48,8 @@ async def deposit() -> None:
 
 
 def bank(checks_ids: bool = True) -> World:
-    server = program("bank", Bank(checks_ids), daemon=True)
+    # Its one worker has no rival. With preemptions, the runs would be too many for a proof.
+    server = program("bank", Bank(checks_ids), daemon=True, preemptions=0)
     # The transport draws a UUID for each request, and only compares those.
     return World.of(server, program("ann", deposit), faults=Faults(drops=1), allows=["chance"])
 
