@@ -98,8 +98,12 @@ def test_this_process_makes_the_runs_that_an_executor_does_not(make, problem, ca
 
 @pytest.mark.slow
 def test_a_search_ends_at_its_limit_if_the_executor_stops_answering(caplog):
-    report = explore(dials, never_negative, by=guided(executor=Failing(good=1)), seconds=1)
-    assert report.stopped == "seconds"
+    for seconds in (1, 5, 25):  # On a busy machine, the time may be up before the outage.
+        by = guided(executor=Failing(good=1))
+        report = explore(dials, never_negative, by=by, seconds=seconds)
+        assert report.stopped == "seconds"
+        if Problem.LATE.value in caplog.text:
+            break
     assert Problem.LATE.value in caplog.text
 
 
