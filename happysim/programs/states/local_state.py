@@ -70,8 +70,9 @@ class LocalState:
     deadlock: Exception | None = None
     # See `Network.tls_ports`.
     tls_ports: frozenset[tuple[str, Port]] = frozenset()
-    # See `ThreadScheduler.is_between_lines`.
+    # See these in `ThreadScheduler`.
     is_between_lines: bool = False
+    ends_run: bool = False
     # Whether the step to it has ended only for properties; see `between_callbacks.py`.
     is_between_callbacks: bool = False
     # For each failed task that it holds unread: the doubt that applies if it does so forever.

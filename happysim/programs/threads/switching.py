@@ -26,7 +26,7 @@ from typing import Any
 
 from happysim.content.plain_text import count_of
 from happysim.model.note import FEWER_ORDERS, assumption, sampled
-from happysim.model.program_form import EVERY_LINE, INSIDE_LINES, PREEMPTIONS, Untried
+from happysim.model.program_form import AFTER_RACES, EVERY_LINE, INSIDE_LINES, PREEMPTIONS, Untried
 from happysim.model.uncaught import Fate
 from happysim.programs.config import seconds
 from happysim.programs.errors import ProgramError, StartAgain, is_assertion
@@ -168,6 +168,19 @@ class ThreadScheduler:
     def is_between_lines(self) -> bool:
         """True if a thread is preempted between two lines, although no user has asked for that."""
         return self._is_by_default and any(thread.traced is not None for thread in self.all)
+
+    @property
+    def ends_run(self) -> bool:
+        """True if a thread has stopped only so that properties see its line."""
+        options = self.loop.config.finer_options
+        is_second = AFTER_RACES in options and self.preemptions > 1
+        return self.is_between_lines and (is_second or EVERY_LINE in options)
+
+    @property
+    def _is_after_race(self) -> bool:
+        """True if properties are to see each further line, because a thread was preempted."""
+        is_asked = self._is_by_default and AFTER_RACES in self.loop.config.finer_options
+        return is_asked and self.preemptions > 0
 
     def of(self, face: threading.Thread) -> ProgramThread | None:
         """Return the live `ProgramThread` whose `threading.Thread` object is `face`, or None."""
@@ -640,6 +653,8 @@ class ThreadScheduler:
     def _is_worth_a_stop(self) -> bool:
         """Return whether another thread, or a search of `finer_states.py`, can use a pause."""
         loop = self.loop
+        if self._is_after_race:
+            return loop.scheduler is not UNSCHEDULED and not loop.aborted_by
         if not (self._is_by_default and EVERY_LINE in loop.config.finer_options):
             return self._has_other_work()
         # It asks what one thread does alone. A thread that sleeps with a lock is at work too,
@@ -663,7 +678,8 @@ class ThreadScheduler:
         return self.current in holders and all(thread.traced is None for thread in holders)
 
     def _chooses_preemption(self) -> bool:
-        if self._is_by_default and self.preemptions and self._is_half_made():
+        is_second = self._is_by_default and self.preemptions > 0
+        if is_second and not self._is_after_race and self._is_half_made():
             return False
         if self.loop.scheduler.choose((NEXT_LINE, PREEMPTED)) == NEXT_LINE:
             return False

@@ -12,7 +12,13 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from happysim.model.note import info
-from happysim.model.program_form import BETWEEN_CALLBACKS, EVERY_LINE, TWO_PREEMPTIONS, Untried
+from happysim.model.program_form import (
+    AFTER_RACES,
+    BETWEEN_CALLBACKS,
+    EVERY_LINE,
+    TWO_PREEMPTIONS,
+    Untried,
+)
 from happysim.search.checked_search import Progress
 from happysim.search.programs.endless_runs import Search
 from happysim.search.stages.finer_limits import SHARE_OF_STATES, FinerLimits
@@ -128,24 +134,43 @@ class _Searches(NamedTuple):
         bounds = self.limits.bounds
         if not properties or report.stopped is not None or is_final(report, bounds):
             return without_search(report, properties, [TWO_PREEMPTIONS], bounds)
-        alone = self._search(report, properties, [*self.steps, EVERY_LINE])
-        try:
-            lines = alone.report(self.search, self.progress)
-        except PropertyError:  # One of them cannot even read a state that is half made.
-            if len(properties) == 1:
-                return as_samples(report, properties, _FALSE_HALFWAY, bounds)
-            for prop in properties:
-                report = self.between_lines(report, [prop])
+        report, unbroken = self._halfway(report, properties, [EVERY_LINE])
+        if not unbroken:
             return report
-        report = alone.with_counts(lines)
-        unbroken = [prop for prop, copy in alone.copies.items() if not lines[copy].broken]
-        others = [prop for prop in properties if prop not in unbroken]
-        report = as_samples(report, others, _FALSE_HALFWAY, bounds)
-        if not unbroken or lines.stopped is not None:
-            return without_search(report, unbroken, [TWO_PREEMPTIONS], bounds)
         together = self._search(report, unbroken, [*self.steps, TWO_PREEMPTIONS])
         report = together.joined_report(self.search, self.progress)
+        proved = [prop for prop in unbroken if report[prop].holds]
+        if proved:  # That search has stopped no thread that had a lock, or no rival.
+            report, _ = self._halfway(report, proved, [TWO_PREEMPTIONS, AFTER_RACES])
         return report.with_notes((prop, _IS_PREEMPTED) for prop in unbroken if report[prop].broken)
+
+    def _halfway(
+        self, report: Report, properties: Sequence[Property], options: Sequence[str]
+    ) -> tuple[Report, list[Property]]:
+        """Search the half-made states of `options`, in which a violation only makes a sample.
+
+        Return `report` after that, and the `properties` that were not violated, if it has ended.
+        """
+        bounds = self.limits.bounds
+        finer = self._search(report, properties, [*self.steps, *options])
+        try:
+            lines = finer.report(self.search, self.progress)
+        except PropertyError:  # One of them cannot even read a state that is half made.
+            if len(properties) == 1:
+                return as_samples(report, properties, _FALSE_HALFWAY, bounds), []
+            readable = []
+            for prop in properties:
+                report, kept = self._halfway(report, [prop], options)
+                readable += kept
+            return report, readable
+        report = finer.with_counts(lines)
+        unbroken = [prop for prop, copy in finer.copies.items() if not lines[copy].broken]
+        others = [prop for prop in properties if prop not in unbroken]
+        report = as_samples(report, others, _FALSE_HALFWAY, bounds)
+        if lines.stopped is not None:
+            return without_search(report, unbroken, [TWO_PREEMPTIONS], bounds), []
+        unproved = [prop for prop in unbroken if not lines[finer.copies[prop]].holds]
+        return without_search(report, unproved, [TWO_PREEMPTIONS], bounds), unbroken
 
     def _search(
         self, report: Report, properties: Sequence[Property], options: Sequence[str]

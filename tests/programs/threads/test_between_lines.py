@@ -141,8 +141,17 @@ def transfers_after_a_race(lock):
             transfer(lock)
 
 
-def test_an_update_that_only_a_harmless_race_reaches_accuses_nobody():
-    assert check(invariant(is_conserved, twice, transfers_after_a_race, True)).holds
+def test_an_update_that_only_a_race_reaches_is_no_proof_and_accuses_nobody():
+    verdict = check(invariant(is_conserved, twice, transfers_after_a_race, True))
+    assert verdict.is_sampled
+    assert "halfway" in verdict.reason
+
+
+def test_it_is_proved_too_if_the_invariant_says_when_it_must_hold():
+    def is_conserved_unless_locked():
+        return LOCK.locked() or is_conserved()
+
+    assert check(invariant(is_conserved_unless_locked, twice, transfers_after_a_race, True)).holds
 
 
 def test_two_locks_for_one_section_are_found():

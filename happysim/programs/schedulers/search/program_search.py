@@ -13,7 +13,7 @@ from happysim.content.overriding import overriding
 from happysim.model.disk import STALE_LIMIT
 from happysim.model.faults import DISK_BUDGETS
 from happysim.model.note import assumption
-from happysim.model.program_form import CUTS, EVERY_LINE, FILE_CHANGES, Uninjected, Untried
+from happysim.model.program_form import CUTS, FILE_CHANGES, Uninjected, Untried
 from happysim.model.program_node import RunPhase
 from happysim.model.program_runs import Guide, GuidedRun
 from happysim.model.splits import LISTED_NODES_MAX, drawn_partitions_note, sides_of
@@ -173,7 +173,8 @@ class ProgramSearch(Control):
         name, state = transition.outcome()
         found = self.known.get(name)
         if found is None:
-            options = [] if state.is_over or self._is_last(state) else self._options(state)
+            is_last = state.is_over or any(local.ends_run for local in state.programs)
+            options = [] if is_last else self._options(state)
             if any(map(_TWINS, state.programs)):
                 options = self._without_twins(state, options)
             faults = len([e for e in options if e.method not in _NO_FAULTS and e.text != ENDS])
@@ -182,12 +183,6 @@ class ProgramSearch(Control):
             found = self.known[name] = Visited(name, state, _by_text(options), faults, wait)
             self._spent.update(state.spent)
         return found
-
-    def _is_last(self, state: GlobalState) -> bool:
-        """Return whether a thread has stopped in `state` only so that properties see that line."""
-        if EVERY_LINE not in self._world.finer_options:
-            return False
-        return any(local.is_between_lines for local in state.programs)
 
     def try_option(self, state: GlobalState, option: Option, picks: Picks) -> Transition:
         """Apply `option` to `state`, as no step of a run. Call it only in `looking_ahead`."""
