@@ -41,6 +41,7 @@ _CHECKED = (Owner.USER, Owner.LIBRARY)
 # The files of the standard library that read their caller's collection into a list.
 _STANDARD_READERS = collections.__file__, graphlib.__file__
 LIST_EXTEND: Any = list.extend
+LIST_IADD: Any = list.__iadd__
 _ADD_IN_PLACE = next(
     bytes([step.opcode, step.arg or 0])
     for step in dis.get_instructions(compile("a += b", "<string>", "exec"))
@@ -175,9 +176,12 @@ def _fills_list(first: Any) -> bool:
     """Return whether an instruction with the operand `first` reads another one into a list."""
     if type(first) is BuiltinFunctionType and first.__name__ == "extend":
         return issubclass(type(first.__self__), list)
-    if issubclass(type(first), list):
-        return bool(type(first).__iadd__ is list.__iadd__)
-    return first is LIST_EXTEND
+    return first is LIST_EXTEND or adds_as_list(first)
+
+
+def adds_as_list(value: Any) -> bool:
+    """Return whether `+=` on `value` is that of `list`."""
+    return issubclass(type(value), list) and type(value).__iadd__ is list.__iadd__
 
 
 def _may_build_set(code: CodeType) -> bool:

@@ -1,4 +1,4 @@
-"""References to `time` and `random` functions outside their modules, patched during a check.
+"""Stored references to intercepted functions, such as clocks and the methods that read a set.
 
 `from time import time` and `def wait(clock=time.monotonic)` keep the real function. A module that
 was imported during a check keeps the interceptor instead. Either place becomes a `Patch`.
@@ -14,7 +14,14 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache, partial, partialmethod
 from itertools import compress, count, islice
 from operator import is_, is_not
-from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType, SimpleNamespace
+from types import (
+    BuiltinFunctionType,
+    FunctionType,
+    MethodType,
+    MethodWrapperType,
+    ModuleType,
+    SimpleNamespace,
+)
 from typing import Any
 from weakref import WeakSet
 
@@ -30,11 +37,12 @@ from happysim.sandbox.intercept import (
 )
 from happysim.sandbox.other_tools import namespace_of
 from happysim.sandbox.patching import ABSENT, CALLS, CLOCKS, ORIGINALS, PATCHES, REPLACED, Patch
-from happysim.sandbox.set_reads import intercepted_method, real_method
+from happysim.sandbox.set_reads import SET_METHODS, intercepted_method, is_set_reader, real_method
 
 # Limits that keep the walk short if code names a large data structure.
 _OBJECTS_MAX, _ITEMS_MAX = 20_000, 200
 _WRAPPERS = (tuple, partial, MethodType, staticmethod, classmethod, property, type(lru_cache(len)))
+_METHODS_IN_C = (BuiltinFunctionType, MethodWrapperType)
 _DICTS = (dict, OrderedDict, defaultdict)
 # Exempt modules that bind a clock for their users, also as a default argument.
 _BIND_CLOCKS = ("sched", "timeit")
@@ -174,7 +182,7 @@ _REBOUND: WeakSet[Any] = WeakSet()
 
 
 def rebind_from(root: Any) -> None:
-    """Patch the references to real `time` and `random` functions that `root` can reach.
+    """Patch the references to intercepted functions that `root` can reach.
 
     `root` is a class or a function. Its code is followed by the names that it uses.
     """
@@ -303,7 +311,7 @@ def _rebind_keys(space: dict[Any, Any], keys: Iterable[Any]) -> list[Any]:
 
 
 def intercept_defaults(function: FunctionType) -> None:
-    """Patch the real `time` and `random` functions in the defaults of `function`."""
+    """Patch the intercepted functions in the defaults of `function`."""
     if _may_bind(function.__defaults__):
         _bind(function, "__defaults__", partial(getattr, function), partial(setattr, function))
     if named := function.__kwdefaults__:
@@ -341,7 +349,16 @@ def _bind(
     real = _converted(original, found)
     ours = _converted(intercepted, found) if real is found else found
     patch = Patch(_level_of(ours), partial(read, key), partial(write, key), real, ours)
-    PATCHES.add((id(holder), key), patch)
+    if patch.level == CALLS and _has_set_reader(ours):  # A spawned node needs it too.
+        SET_METHODS.add((id(holder), key), patch)
+    else:
+        PATCHES.add((id(holder), key), patch)
+
+
+def _has_set_reader(ours: Any) -> bool:
+    if _is_immutable_holder(type(ours)):
+        return any(map(_has_set_reader, _parts_of(ours)))
+    return is_set_reader(ours)
 
 
 def _converted(convert: Callable[[Any], Any], value: Any) -> Any:
@@ -367,7 +384,7 @@ def intercepted(value: Any) -> Any:
         return _rewrapped(intercepted, value)
     if id(value) in REPLACED:
         return intercepted(REPLACED[id(value)])
-    if type(value) is BuiltinFunctionType and (method := intercepted_method(value)):
+    if type(value) in _METHODS_IN_C and (method := intercepted_method(value)):
         return method
     if type(value) is MethodType and id(value.__func__) in REPLACED:
         return MethodType(intercepted(value.__func__), value.__self__)

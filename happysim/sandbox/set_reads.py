@@ -14,11 +14,17 @@ import copy
 import operator
 import sys
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial, update_wrapper
 from itertools import islice
-from types import BuiltinMethodType, ClassMethodDescriptorType, FrameType, MethodType
+from types import (
+    BuiltinMethodType,
+    ClassMethodDescriptorType,
+    FrameType,
+    MethodType,
+    MethodWrapperType,
+)
 from typing import Any
 
 from happysim.sandbox.cpython import (
@@ -30,7 +36,13 @@ from happysim.sandbox.cpython import (
     is_at_method_call,
     is_in_c,
 )
-from happysim.sandbox.direct_set_reads import LIST_EXTEND, DirectReads, is_in_handler
+from happysim.sandbox.direct_set_reads import (
+    LIST_EXTEND,
+    LIST_IADD,
+    DirectReads,
+    adds_as_list,
+    is_in_handler,
+)
 from happysim.sandbox.intercept import apply_patches, here
 from happysim.sandbox.patching import CALLS, PATCHES, Patch, register
 
@@ -169,7 +181,7 @@ def _sorted(*arguments: Any, **keywords: Any) -> Any:
 
 
 def _as_added(first: Any, second: Any) -> Any:
-    return iter(second) if type(first) is list and type(second) in _SETS else second
+    return iter(second) if type(second) in _SETS and adds_as_list(first) else second
 
 
 def _iadd(first: Any, second: Any, /) -> Any:
@@ -180,37 +192,41 @@ def _iconcat(first: Any, second: Any, /) -> Any:
     return _ICONCAT.real(first, _as_added(first, second))
 
 
-def _extend(items: list[Any], added: Any, /) -> None:
-    LIST_EXTEND(items, iter(added) if type(added) in _SETS else added)
+def _add_to_list(real: Any, items: list[Any], added: Any, /) -> Any:
+    return real(items, iter(added) if type(added) in _SETS else added)
 
 
-# It calls through C, so that a paused thread is known to have operands that no frame shows.
-_EXTEND = update_wrapper(partial(_CALL, _extend), LIST_EXTEND, updated=())
+class _ListMethod:
+    """Stands for the method `real` of `list`, for checked code that takes it as a value.
+
+    A call of `extend` on the spot gets the real method, because `DirectReads` sees its operands.
+    """
+
+    def __init__(self, real: Any) -> None:
+        update_wrapper(self, real, updated=())
+        self._real = real
+        # It calls through C, so that a paused thread is known to have operands that no frame shows.
+        self._call = partial(_CALL, _add_to_list, real)
+        self.function = update_wrapper(partial(self._call), real, updated=())
+
+    @property
+    def __call__(self) -> Any:
+        return self._call
+
+    def __get__(self, items: list[Any] | None, kind: type | None = None) -> Any:
+        is_checked = here.sandbox is not None or here.sorts_sets
+        if not is_checked or is_at_method_call(sys._getframe(1), "extend"):
+            return self._real.__get__(items, kind)
+        return self if items is None else MethodType(self.function, items)
+
+
 _COPIERS = vars(copy)["_deepcopy_dispatch"]
 _COPY_METHOD = _COPIERS[MethodType]
 
 
 def _copy_method(method: MethodType, memo: dict[int, Any]) -> Any:
     """Copy `method` for `deepcopy`, which shares a method that is written in C."""
-    return method if method.__func__ is _EXTEND else _COPY_METHOD(method, memo)
-
-
-class _ExtendLookup:
-    """Stands for `list.extend`, and calls `_extend` for checked code that takes it as a value.
-
-    A call on the spot gets the real method, because `DirectReads` sees its operands.
-    """
-
-    def __init__(self) -> None:
-        update_wrapper(self, LIST_EXTEND, updated=())
-
-    __call__ = staticmethod(partial(_CALL, _extend))
-
-    def __get__(self, items: list[Any] | None, kind: type | None = None) -> Any:
-        is_checked = here.sandbox is not None or here.sorts_sets
-        if not is_checked or is_at_method_call(sys._getframe(1), "extend"):
-            return LIST_EXTEND.__get__(items, kind)
-        return self if items is None else MethodType(_EXTEND, items)
+    return method if method.__func__ is _BOUND.get(LIST_EXTEND) else _COPY_METHOD(method, memo)
 
 
 def _from_keys(real: Any, kind: type, keys: Any, value: Any = None, /) -> Any:
@@ -263,9 +279,10 @@ for _kind in _DICTS:
     _METHODS[_kind, "fromkeys"] = classmethod(_BOUND[_real])
 if LISTS_READ_SETS_DIRECTLY:
     _METHODS[list, "__init__"] = _fill_list
-    _METHODS[list, "extend"] = _ExtendLookup()
-    register(LIST_EXTEND, _METHODS[list, "extend"])
-    _BOUND[LIST_EXTEND] = _EXTEND
+    for _real in (LIST_EXTEND, LIST_IADD):
+        _method = _METHODS[list, _real.__name__] = _ListMethod(_real)
+        register(_real, _method)
+        _BOUND[_real] = _method.function
     _METHODS[set, "__repr__"] = _text
     _METHODS[frozenset, "__repr__"] = _text
     # In `list(map(os.urandom, sizes))`, a sandbox must see the caller of `list`, not happysim.
@@ -273,13 +290,22 @@ if LISTS_READ_SETS_DIRECTLY:
     hide_frames(_sorted)
     hide_frames(_iadd)
     hide_frames(_iconcat)
-    hide_frames(_extend)
+    hide_frames(_add_to_list)
     _SORTED = RedirectedBuiltin(sorted, _sorted)
     _IADD = RedirectedBuiltin(operator.iadd, _iadd)
     _ICONCAT = RedirectedBuiltin(operator.iconcat, _iconcat)
 
 
-def intercepted_method(method: BuiltinMethodType) -> Any:
+def is_set_reader(ours: Any) -> bool:
+    """Return whether the replacement `ours` is for a method that reads a set, or wraps one."""
+    if any(ours is known for known in (*_METHODS.values(), *_BOUND.values())):
+        return True
+    if type(ours) in (MethodType, staticmethod):
+        return is_set_reader(ours.__func__)
+    return type(ours) is partial and is_set_reader(ours.func)
+
+
+def intercepted_method(method: BuiltinMethodType | MethodWrapperType) -> Any:
     """Return our replacement for the bound `method`, if that reads a set directly, or else None."""
     owner = method.__self__
     for real, ours in _BOUND.items():
@@ -344,17 +370,28 @@ class _ShownReads:
 
 
 class _SetMethods:
-    """Keeps `_METHODS` in place, for as long as they have a holder."""
+    """Keeps `_METHODS` in place, and their stored copies, for as long as they have a holder."""
 
     def __init__(self) -> None:
         self.holders: dict[object, frozenset[str] | None] = {}
         self._lock = threading.RLock()
-        self._patches = [_patch_of(kind, name, ours) for (kind, name), ours in _METHODS.items()]
+        self._patches: dict[Hashable, Patch] = {
+            (kind, name): _patch_of(kind, name, ours) for (kind, name), ours in _METHODS.items()
+        }
         read = partial(_COPIERS.get, MethodType)
         write = partial(_COPIERS.__setitem__, MethodType)
-        self._patches.append(Patch(CALLS, read, write, _COPY_METHOD, _copy_method))
+        self._patches[MethodType] = Patch(CALLS, read, write, _COPY_METHOD, _copy_method)
         of_sets = [(kind, name) for kind, name in _METHODS if kind in _SETS]
         self._slots = PythonSlots((kind, name) for kind, name in of_sets if name.startswith("__"))
+
+    def add(self, key: Hashable, patch: Patch) -> None:
+        """Add the `patch` of a stored method. It supersedes one with this `key`."""
+        with self._lock:
+            self._patches[key] = patch
+            if self.holders:
+                patch.apply()
+            else:
+                patch.undo()
 
     def is_held_by(self, holder: object) -> bool:
         return holder in self.holders
@@ -394,20 +431,21 @@ class _SetMethods:
         return needed
 
     def _apply(self) -> None:
-        for patch in self._patches:
+        for patch in self._patches.values():
             patch.apply()
         self._slots.__enter__()
 
     def _undo(self) -> None:
         self._slots.__exit__()
-        for patch in self._patches:
+        for patch in self._patches.values():
             patch.undo()
 
 
 def _patch_of(kind: type, name: str, ours: Any) -> Patch:
     read = partial(vars(kind).get, name)
     write = attribute_writer(kind, name)
-    if name.startswith("__"):
+    # `DirectReads` sees the `+=` of a subclass.
+    if name.startswith("__") and name != "__iadd__":
         write = partial(_write_for_subclasses, write, kind, name)
     return Patch(CALLS, read, write, read(), ours)
 

@@ -121,11 +121,14 @@ def extend_user_list(listed, words):
     wrapper.extend(words)
 
 
-STORED = {"extend": list.extend, "pop": set.pop, "keys": dict.fromkeys}
+STORED = {"extend": list.extend, "add": list.__iadd__, "pop": set.pop, "keys": dict.fromkeys}
 
 
 class Batch(list):
     add_all = list.extend
+
+    def __iadd__(self, words):
+        return super().__iadd__(words)
 
 
 def batched(words):
@@ -142,6 +145,7 @@ def popped_by_default(words, pop=set.pop):
 STORED_READS = {
     "stored extend": passed_on(lambda listed, words: STORED["extend"](listed, words)),  # noqa: PLW0108
     "stored keys": lambda words: list(STORED["keys"](words)),
+    "stored add": lambda words: STORED["add"]([], words),
     "stored pop": popped_by_default,
     "in a class": batched,
 }
@@ -156,6 +160,10 @@ INDIRECT_READS = {
     ),
     "on the class": passed_on(lambda listed, words: list.extend(listed, words)),  # noqa: PLW0108
     "iconcat": lambda words: reduce(operator.iconcat, [words], []),
+    "__iadd__": lambda words: [].__iadd__(words),  # noqa: PLW0108
+    "__iadd__ as a value": lambda words: reduce(list.__iadd__, [words], []),
+    "__iadd__ of a base": lambda words: operator.iadd(Batch(), words),
+    "iadd of a subclass": lambda words: operator.iadd(WordList(), words),
     "in a user list": passed_on(extend_user_list),
     "in a graph": lambda words: list(TopologicalSorter({"last": words}).static_order())[:-1],
     "spread": passed_on(lambda listed, words: listed.extend(*[words])),
@@ -208,12 +216,12 @@ SETS = {
 }
 
 
-def misread(skipped=()):
+def misread():
     """Return the reads that do not give the sorted order, or that change their set."""
     wrong = []
     for (kind, build), (name, read) in itertools.product(SETS.items(), READS.items()):
         words = build()
-        if name not in skipped and (read(words) != WORDS or type(words) is not type(build())):
+        if read(words) != WORDS or type(words) is not type(build()):
             wrong.append(f"{name} of a {kind}")
     return tuple(wrong)
 
@@ -350,7 +358,7 @@ def test_tuples_are_sorted(kind):
 class Asked(Node):
     @remote
     def read(self, host) -> tuple[str, ...]:
-        return misread(skipped=STORED_READS)
+        return misread()
 
 
 def test_each_read_is_sorted_under_spawn():

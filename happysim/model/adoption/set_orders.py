@@ -23,8 +23,8 @@ from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.set_reads import has_set
 from happysim.sandbox.source_files import nodes_in, source_of
 
-# The result of these does not depend on the order of their only argument, unless a key has ties.
 _COMPARING = frozenset({"sorted", "min", "max"})
+# The result of these does not depend on the order of their only argument, unless a key has ties.
 _ORDERLESS = _COMPARING | {"set", "frozenset", "len", "any", "all"}
 # These return the elements of a set or a folder, and do nothing else with their order.
 _LISTERS = frozenset({"list", "tuple", "listdir", "scandir", "iterdir", "glob"})

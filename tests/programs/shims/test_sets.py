@@ -91,6 +91,7 @@ FIRSTS = {
     "star": lambda: [*names()],
     "arguments": lambda: "{}{}{}".format(1, *names()),
     "extend": lambda: (listed := [], listed.extend(names()))[0],
+    "__iadd__": lambda: [].__iadd__(names()),
     "add": added_to_list,
     "sorted tie": lambda: sorted(names(), key=len),
     "text": lambda: f"{names()}",
