@@ -20,20 +20,18 @@ from happysim.sandbox.cached_results import MutatedResults
 from happysim.sandbox.code_observer import CodeObserver
 from happysim.sandbox.cpython import ATOMS, nested_code
 from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.library_places import Cache, variables_of_library
 from happysim.sandbox.named_places import (
     AttributeNames,
-    Cache,
     Walk,
     variables_held_by,
-    variables_of_library,
     walk_of,
 )
 from happysim.sandbox.ownership import Owner, Ownership, package_of
 from happysim.sandbox.place_names import ONE_PLACE, Place, is_named_by, shortest_name
-from happysim.sandbox.rejecting_sandbox import is_free_module
 from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_contents
 from happysim.sandbox.stacks import function_of
-from happysim.sandbox.suspect_state import SHIPPED, SuspectState, is_ignored
+from happysim.sandbox.suspect_state import SHIPPED, SuspectState, is_ignored, is_outside_runs
 from happysim.sandbox.tripwire import Tripwire
 from happysim.sandbox.value_summaries import (
     CODE,
@@ -52,8 +50,6 @@ _T = TypeVar("_T")
 # A version of the suspect state is recorded after some calls of handlers. Each interval is this
 # part of the calls so far, which makes about 50 comparisons in a million.
 _INTERVAL = 1 / 4
-# These libraries for values have large caches in their globals, and otherwise only settings.
-_OF_VALUES = frozenset({"cryptography", "google", "msgspec", "numpy", "pydantic", "pydantic_core"})
 # The modules that call the user's code inside a handler, but for a purpose of their own.
 _ASIDE = (
     "happysim.sandbox.watchdog",
@@ -212,10 +208,11 @@ class HiddenState:
         code = frame.f_code
         function = function_of(frame)
         if function not in self._called:
+            module = frame.f_globals.get("__name__")
             if _is_aside(frame):
-                return is_free_module(frame.f_globals.get("__name__"))
+                return is_outside_runs(module)
             self.unwatched.add(f"the package `{package_of(frame)}`")
-            if not self._may_suspect(package_of(frame)):
+            if not self._may_suspect(module):
                 return True
             self._watch_library(variables_of_library(frame, self.ownership))
             if function is None or id(code) in self._inner_code:
@@ -244,16 +241,16 @@ class HiddenState:
         plain = [pair for pair in self._before if not isinstance(pair[0].look, MutatedResults)]
         return self._change_among(plain) or self._large_change()
 
-    def _may_suspect(self, package: str) -> bool:
+    def _may_suspect(self, module: object) -> bool:
         if self._is_quick:  # No call will be repeated.
             return False
-        return package not in _OF_VALUES and not is_ignored(package, self.ownership)
+        return not is_ignored(module, self.ownership)
 
     def _watch_library(self, variables: Mapping[Place, Callable[[], Any]]) -> None:
         """Add the `variables` of libraries to the suspects."""
         for place, look in variables.items():
             key = place.name, id(_holder_of(look))  # Two functions may share a cell.
-            if key in self._of_libraries or not self._may_suspect(place.owner.partition(".")[0]):
+            if key in self._of_libraries or not self._may_suspect(place.owner):
                 continue
             self._of_libraries[key] = look
             self.library_places.add(place)
@@ -469,7 +466,7 @@ def _is_aside(frame: FrameType) -> bool:
         module = caller.f_globals.get("__name__")
         if module == CodeObserver.__module__:
             break
-        if is_free_module(module) or module in _ASIDE or caller.f_code.co_name == "__del__":
+        if is_outside_runs(module) or module in _ASIDE or caller.f_code.co_name == "__del__":
             return True
     return False
 

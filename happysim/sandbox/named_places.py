@@ -6,30 +6,41 @@ import dataclasses
 import reprlib
 import sys
 from builtins import id  # A check for determinism replaces the builtin.
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Container, Iterable
 from functools import partial
 from opcode import opmap
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
 from happysim.sandbox.annotations import is_annotation_code
-from happysim.sandbox.cached_results import CACHED, MutatedResults, caches_in
+from happysim.sandbox.cached_results import CACHED, MutatedResults
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.cpython import (
     ATOMS,
-    assigned_names,
     global_names_in,
-    imports_in,
     names_in,
     nested_code,
 )
 from happysim.sandbox.function_marks import HANDLES
+from happysim.sandbox.library_places import (
+    Cache,
+    caches_of_class,
+    class_of_call,
+    imported_globals,
+    named_globals,
+    place_of_cache,
+)
 from happysim.sandbox.other_tools import namespace_of
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
-from happysim.sandbox.place_names import Place
+from happysim.sandbox.place_names import (
+    Place,
+    Places,
+    place_in,
+    place_of_attribute,
+    place_of_global,
+)
 from happysim.sandbox.rejecting_sandbox import is_free_module
 from happysim.sandbox.saved_values import Attribute, ClassAttribute, Global
-from happysim.sandbox.stacks import variables_of
 from happysim.sandbox.value_summaries import (
     CODE,
     PARTS_MAX,
@@ -59,21 +70,7 @@ class AttributeNames:
     kind: type
 
     def __call__(self) -> list[Place]:
-        return [_class_attribute(self.kind, name) for name in _attributes(self.kind)]
-
-
-@dataclasses.dataclass
-class Cache:
-    """The getter of a library's function that is `cached`."""
-
-    cached: Any
-
-    def __call__(self) -> Any:
-        return self.cached
-
-
-# For each variable: a function that reads its current value.
-_Places = dict[Place, Callable[[], Any]]
+        return [place_of_attribute(self.kind, name) for name in _attributes(self.kind)]
 
 
 @cache_by_node_class
@@ -94,8 +91,8 @@ class Walk:
     """
 
     def __init__(self, ownership: Ownership, known: Container[Any] = ()) -> None:
-        self.places: _Places = {}
-        self.library_places: _Places = {}
+        self.places: Places = {}
+        self.library_places: Places = {}
         self.libraries: set[str] = set()
         self.visited: set[Any] = set()
         self.unwatched: set[str] = set()
@@ -114,7 +111,7 @@ class Walk:
         if function not in self._known:
             self.visited.add(function)
             self.follow(self._in_function(function))
-        self.follow([_class_of_call(frame)])  # A method can change it through `self` or `cls`.
+        self.follow([class_of_call(frame)])  # A method can change it through `self` or `cls`.
 
     def follow(self, roots: Iterable[Any]) -> None:
         """Follow `roots` through attributes and containers, and code through its names."""
@@ -153,7 +150,7 @@ class Walk:
 
     def _add_cache(self, cached: Any) -> None:
         """Add the results of the function `cached`."""
-        place = _place_of_cache(cached)
+        place = place_of_cache(cached)
         if self._notes_library(cached.__module__):
             self.library_places[place] = Cache(cached)
         if is_followed(cached.__module__, self._ownership):
@@ -168,7 +165,7 @@ class Walk:
             return []
         self.visited.add(code)
         if self._notes_library(code.__module__) and isinstance(code, type):
-            self.library_places |= _caches_of_class(code)
+            self.library_places |= caches_of_class(code)
         if not is_followed(code.__module__, self._ownership) or _is_stateless(code):
             return []
         if isinstance(code, type):
@@ -187,7 +184,7 @@ class Walk:
             if type(module) is ModuleType:
                 space = vars(module)
                 if self._notes_library(space.get("__name__")):
-                    self.library_places |= _named_globals(space, names_in(function.__code__))
+                    self.library_places |= named_globals(space, names_in(function.__code__))
         return values
 
 
@@ -227,33 +224,19 @@ def _is_stateless(function: type | FunctionType) -> bool:
     return is_generated or file in _WRAPPERS_OF_REPR or str(function.__module__).startswith(_OURS)
 
 
-def _in_class(kind: type, found: _Places) -> list[Any]:
+def _in_class(kind: type, found: Places) -> list[Any]:
     """Add a getter for each class attribute of `kind` to `found`; return the objects to visit.
 
     Those are its bases, its members, and the guards of its actions.
     """
     attributes = _attributes(kind)
     for name in attributes:
-        found[_class_attribute(kind, name)] = ClassAttribute(kind, name)
-    found[_part_of(kind, "__dict__", f"the attributes of {kind.__name__}")] = AttributeNames(kind)
+        found[place_of_attribute(kind, name)] = ClassAttribute(kind, name)
+    found[place_in(kind, "__dict__", f"the attributes of {kind.__name__}")] = AttributeNames(kind)
     values = [each for each in vars(kind).values() if type(each) in CODE]
     values += attributes.values()
     marked = [handles for each in values for handles in HANDLES.of(each)]
     return [*kind.__mro__[1:], *values, *(part for _, parts in marked for part in parts)]
-
-
-def _class_attribute(kind: type, name: str) -> Place:
-    return _part_of(kind, name, f"{kind.__name__}.{name}")
-
-
-def _part_of(holder: Any, name: str, text: str) -> Place:
-    """Return the place `name` in `holder`, which is a class or a function."""
-    owner = f"{holder.__module__}.{holder.__qualname__}".rpartition(".")[0]
-    return Place(owner, f"{holder.__name__}.{name}", text)
-
-
-def _global(module: str, name: str) -> Place:
-    return Place(module, name, f"the global `{name}` of {module}")
 
 
 def _attributes(kind: type) -> dict[str, Any]:
@@ -266,7 +249,7 @@ def _attributes(kind: type) -> dict[str, Any]:
 
 
 def _in_globals(
-    code: CodeType, space: dict[str, Any], found: _Places, ownership: Ownership
+    code: CodeType, space: dict[str, Any], found: Places, ownership: Ownership
 ) -> list[Any]:
     """Add the globals that `code` names to `found`, and return their values.
 
@@ -283,7 +266,7 @@ def _in_globals(
         own |= space.keys() & {each for each in code.co_consts if type(each) is str}
     values = []
     spaces: list[tuple[dict[str, Any], Iterable[str]]] = [(space, own)]
-    spaces += [(inside, names & inside.keys()) for inside in _imported(code, space)]
+    spaces += [(inside, names & inside.keys()) for inside in imported_globals(code, space)]
     seen: set[int] = set()
     for inside, named in spaces:
         module = str(inside.get("__name__"))
@@ -292,7 +275,7 @@ def _in_globals(
         for name in sorted(named):
             value: Any = inside.get(name)
             values.append(value)
-            found[_global(module, name)] = Global(inside, name)
+            found[place_of_global(module, name)] = Global(inside, name)
             if issubclass(type(value), ModuleType) and id(value) not in seen:
                 seen.add(id(value))
                 spaces.append((namespace_of(value), names & namespace_of(value).keys()))
@@ -301,98 +284,20 @@ def _in_globals(
     return values
 
 
-def variables_of_library(frame: FrameType, ownership: Ownership) -> _Places:
-    """Return the globals and class attributes that the library's function in `frame` names.
-
-    One that is absent, or that holds code, counts only if this function may assign to it.
-    """
-    code = frame.f_code
-    names = {name for name in names_in(code) if name[:2] != "__"}
-    assigned = names & assigned_names(code)
-    spaces = [frame.f_globals, *_imported(code, frame.f_globals)]
-    # A method's own class is a global too, which it reaches through `self` or `cls`.
-    holders = [frame.f_globals.get(code.co_qualname.partition(".")[0]), _class_of_call(frame)]
-    found: _Places = {}
-    seen: set[int] = set()
-    for space in spaces:
-        if id(space) in seen or ownership.of_module(space.get("__name__")) is not Owner.LIBRARY:
-            continue
-        seen.add(id(space))
-        has_computed_name = "setattr" in names and space is not frame.f_globals
-        found |= _named_globals(space, space if has_computed_name else names, assigned)
-        values = [space[name] for name in sorted(names & space.keys())]
-        spaces += [namespace_of(value) for value in values if issubclass(type(value), ModuleType)]
-        holders += values
-    classes: list[Any] = [holder for holder in holders if issubclass(type(holder), type)]
-    for kind in (base for holder in classes for base in holder.__mro__):
-        if ownership.of_module(kind.__module__) is Owner.LIBRARY:
-            found |= _named_attributes(kind, names, assigned) | _caches_of_class(kind)
-    return found
-
-
-def _class_of_call(frame: FrameType) -> type | None:
-    """Return the first argument of the call in `frame` if that is a class, or else its class."""
-    code = frame.f_code
-    if not code.co_argcount:
-        return None
-    first: Any = variables_of(frame).get(code.co_varnames[0])
-    kind: type = first if issubclass(type(first), type) else type(first)
-    return kind
-
-
-def _named_attributes(kind: type, names: set[str], assigned: set[str]) -> _Places:
-    """Return the `assigned` attributes of the class `kind`, and the `names` that hold data."""
-    members = vars(kind)
-    data = {name for name in names & members.keys() if not _is_code_of_class(members[name])}
-    watched = sorted(data | assigned)
-    return {_class_attribute(kind, name): ClassAttribute(kind, name) for name in watched}
-
-
-def _is_code_of_class(member: object) -> bool:
-    return type(member) in CODE or hasattr(type(member), "__get__")
-
-
-def _caches_of_class(kind: type) -> _Places:
-    return {_place_of_cache(cached): Cache(cached) for cached in caches_in(kind)}
-
-
-def _place_of_cache(cached: Any) -> Place:
-    return _part_of(cached, "cache", f"the cache of `{cached.__qualname__}`")
-
-
-def _named_globals(
-    space: dict[str, Any], names: Iterable[str], assigned: Container[str] = ()
-) -> _Places:
-    """Return the globals `names` of `space`. Those that hold code must be `assigned`."""
-    module = str(space.get("__name__"))
-    named = sorted(name for name in space.keys() & names if name[:2] != "__")
-    watched = [name for name in named if name in assigned or type(space[name]) not in CODE]
-    return {_global(module, name): Global(space, name) for name in watched}
-
-
-def _imported(code: CodeType, space: dict[str, Any]) -> Iterator[dict[str, Any]]:
-    """Yield the globals of the loaded modules that `code` imports."""
-    for name, _, level in imports_in(code):
-        package = str(space.get("__package__")).rsplit(".", level - 1)[0] if level else ""
-        module = sys.modules.get(f"{package}.{name}".strip("."))
-        if type(module) is ModuleType:
-            yield vars(module)
-
-
-def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list[Any]:
+def _named(function: FunctionType, found: Places, ownership: Ownership) -> list[Any]:
     """Add the non-local variables that `function` names to `found`, and return their values."""
     values = _in_globals(function.__code__, function.__globals__, found, ownership)
     return values + _held_by(function, found)
 
 
-def variables_held_by(function: FunctionType) -> _Places:
+def variables_held_by(function: FunctionType) -> Places:
     """Return the closure variables, the attributes and the defaults of `function`, but no code."""
-    found: _Places = {}
+    found: Places = {}
     _held_by(function, found)
     return {place: look for place, look in found.items() if type(look()) not in CODE}
 
 
-def _held_by(function: FunctionType, found: _Places) -> list[Any]:
+def _held_by(function: FunctionType, found: Places) -> list[Any]:
     """Add the variables that `function` itself holds to `found`, and return their values."""
     where = function.__qualname__
     module = str(function.__globals__.get("__name__"))
@@ -403,11 +308,11 @@ def _held_by(function: FunctionType, found: _Places) -> list[Any]:
         values.append(look())
         found[Place(outer or module, name, f"`{name}` in the closure of {where}")] = look
     if vars(function).keys() - _OUR_ATTRIBUTES:
-        place = _part_of(function, "__dict__", f"the attributes of {where}")
+        place = place_in(function, "__dict__", f"the attributes of {where}")
         found[place] = partial(vars, function)
     defaults = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
     if any(type(each) not in ATOMS for each in defaults):
-        place = _part_of(function, "__defaults__", f"a default argument of {where}")
+        place = place_in(function, "__defaults__", f"a default argument of {where}")
         found[place] = partial(list, defaults)
         values += defaults
     return values

@@ -6,8 +6,8 @@ has will do, because the name of a module depends on how it was imported.
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from typing import NamedTuple
+from collections.abc import Callable, Collection
+from typing import Any, NamedTuple
 
 # In `allows=`, this and the name of a place exempt only that place.
 ONE_PLACE = "state:"
@@ -46,3 +46,23 @@ def shortest_name(place: Place, places: Collection[Place]) -> str:
         if is_named_by(place, name, places):
             return name
     return place.full_name
+
+
+# For each variable: a function that reads its current value.
+Places = dict[Place, Callable[[], Any]]
+
+
+def place_of_attribute(kind: type, name: str) -> Place:
+    """Return the place of the class attribute `name` of `kind`."""
+    return place_in(kind, name, f"{kind.__name__}.{name}")
+
+
+def place_in(holder: Any, name: str, text: str) -> Place:
+    """Return the place `name` in `holder`, which is a class or a function."""
+    owner = f"{holder.__module__}.{holder.__qualname__}".rpartition(".")[0]
+    return Place(owner, f"{holder.__name__}.{name}", text)
+
+
+def place_of_global(module: str, name: str) -> Place:
+    """Return the place of the global `name` of `module`."""
+    return Place(module, name, f"the global `{name}` of {module}")

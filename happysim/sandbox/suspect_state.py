@@ -62,10 +62,9 @@ _FIRST_WORK = 5_000_000
 _WORK_PER_CALL = 128
 # The items that may be put back for the repeated calls with one version, about 0.1 s of work.
 _RESTORED_ITEMS_MAX = 2_000_000
-# The calls that may follow the first changes of other calls, about 1 s of work.
-_PAIRS_OF_CALLS_MAX = 10_000
-# The same for the changes after those. They multiply, also in any cache, so a proof needs none.
-_LATER_CALLS_MAX = 1000
+# The versions that sequences of calls may make, and the calls with those: about 1 s of work.
+_MADE_VERSIONS_MAX = 400
+_CALLS_WITH_MADE_VERSIONS_MAX = 10_000
 # The newest protocol under which buffers give their data as plain bytes.
 _PICKLE_PROTOCOL = 4
 _WEAK_DICTS = (WeakKeyDictionary, WeakValueDictionary)
@@ -246,6 +245,9 @@ class _Version:
                 with suppress(AttributeError, TypeError, ValueError):
                     part.restore()
 
+    def summaries(self, places: Iterable[Place]) -> list[list[Any]]:
+        return list(map(self.summary, places))
+
     def summary(self, place: Place) -> list[Any]:
         """Return the contents of `place`, with only the class of each object."""
         parts = [part for part in self.parts if part.place == place]
@@ -380,11 +382,11 @@ class SuspectState:
         return version
 
     def repeat(
-        self, calls: Sequence[RepeatedCall], *, tries_each_first: bool = False
+        self, calls: Sequence[RepeatedCall], *, tries_sequences: bool = False
     ) -> list[Place]:
         """Make each of `calls` with each version, and then leave the state as it is now.
 
-        If it `tries_each_first`, the state that any one call makes of the first is a version too.
+        If it `tries_sequences`, the state that any calls make of the first is a version too.
         Raise the first error that a call returns. Return the variables whose earlier versions could
         not be tried with all of them.
         """
@@ -403,51 +405,34 @@ class SuspectState:
                 untried.update(part.place for part in version.changed())
                 if not _makes_all(calls, version, may_raise=version is not last):
                     untried.update(changed)
-            if tries_each_first and not untried and not self._tries_each_first(calls, changed):
+            if tries_sequences and not untried and not self._tries_sequences(calls, changed):
                 untried.update(changed)
         return sorted(untried)
 
-    def _tries_each_first(self, calls: Sequence[RepeatedCall], places: list[Place]) -> bool:
-        """Make all `calls` after each one that changes `places`. Return False if too many do.
+    def _tries_sequences(self, calls: Sequence[RepeatedCall], places: list[Place]) -> bool:
+        """Make all `calls` after each sequence of them that changes `places`, shortest first.
 
-        If those are few, also make all `calls` after each sequence of them.
+        Return False if those sequences give too many versions, or if a call raises.
         """
-        summaries: list[object] = []
-        versions = self._versions_after(self._first, calls, places, summaries, _PAIRS_OF_CALLS_MAX)
-        if len(versions) * len(calls) > _PAIRS_OF_CALLS_MAX:
-            return False
+        versions_max = min(_MADE_VERSIONS_MAX, _CALLS_WITH_MADE_VERSIONS_MAX // (len(calls) or 1))
+        versions = [self._first]
+        summaries = [self._first.summaries(places)]
+        are_all_tried = True
         for version in versions:  # It grows meanwhile.
-            if not _makes_all(calls, version, may_raise=True):
-                return False
-            versions += self._versions_after(version, calls, places, summaries, _LATER_CALLS_MAX)
-        return True
-
-    def _versions_after(
-        self,
-        start: _Version,
-        calls: Sequence[RepeatedCall],
-        places: list[Place],
-        summaries: list[object],
-        calls_max: int,
-    ) -> list[_Version]:
-        """Return the new versions that one of `calls` makes of `start`, and add their `summaries`.
-
-        Stop once it would take over `calls_max` calls to try all that have a summary.
-        """
-        versions = []
-        for make_call in calls:
-            if len(summaries) * len(calls) > calls_max:
-                break
-            start.restore()
-            make_call()
-            if not start.changed():
-                continue
-            version = self._present()
-            summary = [version.summary(place) for place in places]
-            if summary not in summaries:
-                summaries.append(summary)
-                versions.append(version)
-        return versions
+            for make_call in calls:
+                if not _makes_all([make_call], version, may_raise=True):
+                    return False
+                if not (are_all_tried and version.changed()):
+                    continue
+                made = self._present()
+                summary = made.summaries(places)
+                if summary in summaries:
+                    continue
+                are_all_tried = len(versions) <= versions_max and made.is_complete
+                if are_all_tried:
+                    versions.append(made)
+                    summaries.append(summary)
+        return are_all_tried
 
     def growing_places(self, calls: Sequence[RepeatedCall]) -> list[Place]:
         """Return the variables that go on changing if `calls` are repeated, unlike a cache."""
@@ -508,9 +493,14 @@ def _restore_all(*versions: _Version) -> None:
         version.restore()
 
 
+def is_outside_runs(module: object) -> bool:
+    """Return whether `module` is exempt from the sandbox, and holds no values for its callers."""
+    return is_free_module(module) and module != "structlog.contextvars"
+
+
 def is_ignored(module: object, ownership: Ownership) -> bool:
     """Return whether no result depends on the objects of `module`, such as loggers and metrics."""
-    if is_free_module(module) or str(module).partition(".")[0] in _RECORDERS:
+    if is_outside_runs(module) or str(module).partition(".")[0] in _RECORDERS:
         return True
     return ownership.of_module(module) is Owner.ENGINE
 

@@ -117,6 +117,7 @@ ORDERS = {
         "logged_imports outside_reads rejecting_sandbox virtual_system",
         "value_summaries",
         "cached_results",
+        "library_places",
         "named_places tripwire",
         "suspect_state",
         "hidden_state type_calls signals",

@@ -609,9 +609,17 @@ def test_so_are_two_of_three_entries(library):
         check_with(library.claim, lambda: set(library.OWNERS) != {2, 3}, steps=3)
 
 
-def test_a_cache_that_too_many_steps_fill_makes_a_sample(library):
+def test_nor_do_some_of_many_entries_give_a_proof(library):
+    assert is_caught(library.claim, lambda: set(library.OWNERS) != {*range(1, 31)}, steps=40)
+
+
+@pytest.mark.parametrize("steps", [20, 400])
+def test_a_cache_that_too_many_steps_fill_makes_a_sample(library, steps):
     squares = library.Squares()
-    assert check_with(squares.of, lambda: True, steps=400).is_sampled
+    verdict = check_with(squares.of, lambda: True, steps=steps)
+    assert verdict.is_sampled
+    assert not verdict.doubts
+    assert check_with(squares.of, lambda: True, steps=steps, allows=["state:squares"]).holds
 
 
 def test_a_property_that_reads_what_handlers_change_in_a_library_has_no_proof(library):
@@ -747,7 +755,7 @@ def test_a_counter_in_an_object_of_a_library_is_a_doubt(library):
 
 def test_a_compiled_object_that_keeps_changing_is_a_doubt():
     journal = io.BytesIO()
-    verdict = check_with(lambda step: journal.write(b"entry"), lambda: journal.tell() < 1000)
+    verdict = check_with(lambda step: journal.write(b"entry"), lambda: journal.tell() < 10**6)
     assert [note.waiver for note in verdict.doubts] == ["state:journal"]
 
 
@@ -794,13 +802,13 @@ def test_caches_logs_and_constants_keep_the_proof(library):
         metrics.steps.increment()
         scratch.put(peers(step, first=1))
         assert len(scratch.get()) == step - 1
-        assert squares.of(step) == step * step
+        assert squares.of(step % 4) == (step % 4) ** 2
 
     def read():
         return network.num_addresses and pattern.match(template.substitute(name="a"))
 
     assert check_with(write, read, steps=20).holds
-    assert len(squares.known) == 20
+    assert len(squares.known) == 4
 
 
 def test_simulate_rejects_a_changed_global_but_none_that_changes_between_runs():

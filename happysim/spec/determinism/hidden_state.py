@@ -222,7 +222,7 @@ def _check_suspects(tables: Tables, hidden: HiddenState) -> None:
         return
     nodes = list(_versions_of_nodes(tables))
     calls = [call for node in nodes for call in node.kept_calls(texts_of(places))]
-    untried = hidden.suspects.repeat(calls, tries_each_first=True)
+    untried = hidden.suspects.repeat(calls, tries_sequences=True)
     untried += filter(hidden.is_read_by_property, places)
     if any(node.later_runs.is_full or node.guard_runs.is_full for node in nodes):
         untried = places

@@ -1,0 +1,115 @@
+"""Finds the globals, class attributes and caches that a function of a library uses."""
+
+from __future__ import annotations
+
+import dataclasses
+import sys
+from builtins import id  # A check for determinism replaces the builtin.
+from collections.abc import Container, Iterable, Iterator
+from types import CodeType, FrameType, ModuleType
+from typing import Any
+
+from happysim.sandbox.cached_results import caches_in
+from happysim.sandbox.cpython import assigned_names, imports_in, names_in
+from happysim.sandbox.other_tools import namespace_of
+from happysim.sandbox.ownership import Owner, Ownership
+from happysim.sandbox.place_names import (
+    Place,
+    Places,
+    place_in,
+    place_of_attribute,
+    place_of_global,
+)
+from happysim.sandbox.saved_values import ClassAttribute, Global
+from happysim.sandbox.stacks import variables_of
+from happysim.sandbox.value_summaries import CODE
+
+
+@dataclasses.dataclass
+class Cache:
+    """The getter of a library's function that is `cached`."""
+
+    cached: Any
+
+    def __call__(self) -> Any:
+        return self.cached
+
+
+def variables_of_library(frame: FrameType, ownership: Ownership) -> Places:
+    """Return the globals and class attributes that the library's function in `frame` names.
+
+    One that is absent, or that holds code, counts only if this function may assign to it.
+    """
+    code = frame.f_code
+    names = {name for name in names_in(code) if name[:2] != "__"}
+    assigned = names & assigned_names(code)
+    spaces = [frame.f_globals, *imported_globals(code, frame.f_globals)]
+    # A method's own class is a global too, which it reaches through `self` or `cls`.
+    holders = [frame.f_globals.get(code.co_qualname.partition(".")[0]), class_of_call(frame)]
+    found: Places = {}
+    seen: set[int] = set()
+    for space in spaces:
+        if id(space) in seen or ownership.of_module(space.get("__name__")) is not Owner.LIBRARY:
+            continue
+        seen.add(id(space))
+        has_computed_name = "setattr" in names and space is not frame.f_globals
+        found |= named_globals(space, space if has_computed_name else names, assigned)
+        values = [space[name] for name in sorted(names & space.keys())]
+        spaces += [namespace_of(value) for value in values if issubclass(type(value), ModuleType)]
+        holders += values
+    classes: list[Any] = [holder for holder in holders if issubclass(type(holder), type)]
+    for kind in (base for holder in classes for base in holder.__mro__):
+        if ownership.of_module(kind.__module__) is Owner.LIBRARY:
+            found |= _named_attributes(kind, names, assigned) | caches_of_class(kind)
+    return found
+
+
+def class_of_call(frame: FrameType) -> type | None:
+    """Return the first argument of the call in `frame` if that is a class, or else its class."""
+    code = frame.f_code
+    if not code.co_argcount:
+        return None
+    first: Any = variables_of(frame).get(code.co_varnames[0])
+    kind: type = first if issubclass(type(first), type) else type(first)
+    return kind
+
+
+def _named_attributes(kind: type, names: set[str], assigned: set[str]) -> Places:
+    """Return the `assigned` attributes of the class `kind`, and the `names` that hold data."""
+    members = vars(kind)
+    data = {name for name in names & members.keys() if not _is_code_of_class(members[name])}
+    watched = sorted(data | assigned)
+    return {place_of_attribute(kind, name): ClassAttribute(kind, name) for name in watched}
+
+
+def _is_code_of_class(member: object) -> bool:
+    return type(member) in CODE or hasattr(type(member), "__get__")
+
+
+def caches_of_class(kind: type) -> Places:
+    """Return the cached methods of the class `kind`."""
+    return {place_of_cache(cached): Cache(cached) for cached in caches_in(kind)}
+
+
+def place_of_cache(cached: Any) -> Place:
+    """Return the place of the results of the function `cached`."""
+    return place_in(cached, "cache", f"the cache of `{cached.__qualname__}`")
+
+
+def named_globals(
+    space: dict[str, Any], names: Iterable[str], assigned: Container[str] = ()
+) -> Places:
+    """Return the globals `names` of `space`. Those that hold code must be `assigned`."""
+    module = str(space.get("__name__"))
+    named = sorted(name for name in space.keys() & names if name[:2] != "__")
+    watched = [name for name in named if name in assigned or type(space[name]) not in CODE]
+    return {place_of_global(module, name): Global(space, name) for name in watched}
+
+
+def imported_globals(code: CodeType, space: dict[str, Any]) -> Iterator[dict[str, Any]]:
+    """Yield the globals of the loaded modules that `code` imports."""
+    for name, _, level in imports_in(code):
+        package = str(space.get("__package__")).rsplit(".", level - 1)[0] if level else ""
+        module = sys.modules.get(f"{package}.{name}".strip("."))
+        if type(module) is ModuleType:
+            yield vars(module)

@@ -1,0 +1,78 @@
+"""A handler that depends on a setting of a published library has no proof. Plain uses keep it."""
+
+import contextvars
+import json
+
+import numpy as np
+import pydantic
+import pytest
+import structlog
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from google.protobuf import json_format, struct_pb2
+
+from tests.sandbox.test_suspect_state import check_with, is_caught
+
+BRIEF_STEP = 33
+SETTINGS = {
+    "numpy's precision": (
+        lambda is_set: np.set_printoptions(precision=2 if is_set else 8),
+        lambda: str(np.array([1 / 3])) == "[0.33]",
+    ),
+    "numpy's errors": (
+        lambda is_set: np.seterr(divide="ignore" if is_set else "warn"),
+        lambda: np.geterr()["divide"] == "ignore",
+    ),
+    "structlog's context": (
+        lambda is_set: structlog.contextvars.bind_contextvars(is_set=is_set),
+        lambda: structlog.contextvars.get_contextvars().get("is_set"),
+    ),
+}
+
+
+@pytest.mark.parametrize("name", SETTINGS)
+def test_a_brief_setting_leaves_no_proof(name):
+    change, is_set = SETTINGS[name]
+    design = (lambda step: change(step == BRIEF_STEP)), (lambda: not is_set())
+    assert contextvars.copy_context().run(is_caught, *design, steps=40)
+
+
+class Vote(pydantic.BaseModel):
+    term: int
+    voters: list[str] = []
+
+
+def validates(step):
+    vote = Vote.model_validate_json(Vote(term=step).model_copy().model_dump_json())
+    assert vote.model_dump() == {"term": step, "voters": []}
+
+
+def computes(step):
+    with np.errstate(divide="ignore"):
+        clock = np.maximum(np.arange(3), np.full(3, step))
+    assert np.median(clock) == max(step, 1)
+    assert str(clock).startswith("[")
+
+
+def signs(step):
+    digest = hashes.Hash(hashes.SHA256())
+    digest.update(bytes([step]))
+    message = digest.finalize()
+    key = Ed25519PrivateKey.from_private_bytes(bytes(32))
+    key.public_key().verify(key.sign(message), message)
+
+
+def encodes(step):
+    message = struct_pb2.Struct()
+    message.update({"term": step})
+    decoded = struct_pb2.Struct.FromString(message.SerializeToString())
+    assert json.loads(json_format.MessageToJson(decoded)) == {"term": step}
+
+
+def logs(step):
+    structlog.get_logger().bind(step=step).info("voted")
+
+
+@pytest.mark.parametrize("use", [validates, computes, signs, encodes, logs])
+def test_a_plain_use_keeps_the_proof(use):
+    assert check_with(use, lambda: True, steps=100).holds
