@@ -135,9 +135,12 @@ $(NEEDS): pyproject.toml $(LOCK)
 
 # It builds with the tools in the environment, which pip would otherwise install for each build.
 # Warnings are hidden, because the build backend prints one for every editable install.
+# Python 3.15 gives the library a name that the older Python of `make corpus` or of CI does not look for.
 $(BUILT): $(NEEDS) $(SOURCES)
 	@! command -v cargo >/dev/null || echo "building the native kernel; the first build takes a minute or two" >&2
 	@PYTHONWARNINGS=ignore $(PIP) install --no-build-isolation --no-deps --editable .
+	@cd happysim/kernel && for built in _native.abi3-*.so; do \
+		test ! -e "$$built" || ln -sf "$$built" _native.abi3.so; done
 	@$(RUN) -c 'import happysim.kernel._native' 2>/dev/null || \
 		echo "the native kernel needs Rust (cargo); searches will use the slower reference kernel" >&2
 	@touch $@
