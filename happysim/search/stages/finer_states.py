@@ -46,8 +46,7 @@ _MAY_BE_BRIEF = info(
     "if the goal is met only at an await that takes no time, pass between_callbacks=True to program"
 )
 _FALSE_HALFWAY = MissingProof(
-    "this invariant is false or unreadable halfway through a thread's update, so it was checked "
-    "only while no thread was preempted",
+    "this invariant is false or unreadable halfway through a thread's update, and may hide a race",
     Remedy.EXEMPT_UPDATES,
 )
 _IS_PREEMPTED = info(
@@ -129,7 +128,8 @@ class _Searches(NamedTuple):
         Many invariants are false halfway through one thread's update, as a sum is during a transfer
         under a lock. So this is only for the `properties` that hold at each line of the runs
         without a preemption, and the others pass as samples. The second preemption only stops a
-        thread for the invariant, so a proof names one.
+        thread for the invariant, so a proof names one. That proof also needs each line after the
+        first preemption, where a violation may again be only such an update.
         """
         bounds = self.limits.bounds
         if not properties or report.stopped is not None or is_final(report, bounds):
