@@ -119,6 +119,7 @@ ORDERS = {
         "cached_results",
         "library_places",
         "named_places tripwire",
+        "state_versions",
         "suspect_state",
         "hidden_state type_calls signals",
     ],

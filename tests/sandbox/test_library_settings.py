@@ -37,6 +37,14 @@ def test_a_brief_setting_leaves_no_proof(name):
     assert contextvars.copy_context().run(is_caught, *design, steps=40)
 
 
+def test_repeated_calls_leave_no_variable_in_the_context():
+    def bound_names():
+        check_with(lambda step: structlog.contextvars.bind_contextvars(term=step), lambda: True)
+        return [variable.name for variable in contextvars.copy_context()]
+
+    assert contextvars.Context().run(bound_names).count("structlog_term") == 1
+
+
 class Vote(pydantic.BaseModel):
     term: int
     voters: list[str] = []

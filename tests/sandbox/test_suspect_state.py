@@ -275,6 +275,31 @@ class Breakers:
 @functools.lru_cache(maxsize=8)
 def digits_of(number):
     return list(str(number))
+
+
+CHOICES = {"memory": Bag(), "disk": Bag()}
+chosen = None
+is_degraded = False
+
+
+def choose(option):
+    global chosen
+    if chosen is None:
+        chosen = option
+
+
+def is_chosen(option):
+    return chosen == option
+
+
+def connect():
+    global is_degraded
+    if chosen is None:
+        is_degraded = True
+
+
+def is_healthy():
+    return not is_degraded
 """
 
 
@@ -607,6 +632,57 @@ def test_an_entry_without_those_that_were_added_before_is_an_error(library):
 def test_so_are_two_of_three_entries(library):
     with pytest.raises(DeterminismError, match="probably in the global `OWNERS`"):
         check_with(library.claim, lambda: set(library.OWNERS) != {2, 3}, steps=3)
+
+
+def check_in_any_order(early, late, read):
+    """Check a design in which the search calls `early` long before `late`."""
+
+    class Writer(Node):
+        left: int
+
+        @action(when=lambda self: self.left > 0)
+        def work(self, host):
+            self.left -= 1
+            if not self.left:
+                early() if self.name == "early" else late()
+
+    class Reader(Node):
+        is_fine: bool = True
+
+        @action
+        def look(self, host):
+            self.is_fine = read()
+
+    def writers():
+        return World.of(Writer("early", 8), Writer("late", 20), Reader("reader"))
+
+    return check(always(writers)(lambda world: world["reader"].is_fine))
+
+
+OPTIONS = {
+    "classes": lambda library: (library.Bag, library.Table),
+    "functions": lambda library: (library.yes, library.no),
+    "tuples": lambda library: ((1, 0), (2, 0)),
+    "frozen sets": lambda library: (frozenset("a"), frozenset("b")),
+    "decimals": lambda library: (decimal.Decimal(1), decimal.Decimal(2)),
+    "equal objects": lambda library: library.CHOICES.values(),
+}
+
+
+@pytest.mark.parametrize("kind", OPTIONS)
+def test_a_value_that_only_another_order_stores_is_an_error(library, kind):
+    first, second = OPTIONS[kind](library)
+    with pytest.raises(DeterminismError, match="`chosen`"):
+        check_in_any_order(
+            lambda: library.choose(first),
+            lambda: library.choose(second),
+            lambda: not library.is_chosen(second),
+        )
+
+
+def test_so_is_a_variable_that_only_another_order_changes(library):
+    with pytest.raises(DeterminismError, match="of breakers"):
+        check_in_any_order(lambda: library.choose("a"), library.connect, library.is_healthy)
 
 
 def test_nor_do_some_of_many_entries_give_a_proof(library):

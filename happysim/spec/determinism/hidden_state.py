@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from contextvars import copy_context
 from types import FunctionType
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -200,7 +201,7 @@ def _key(scenario: Scenario, tables: Tables) -> tuple[Any, ...]:
 
 
 def _repeat_steps(tables: Tables, hidden: HiddenState) -> None:
-    _check_suspects(tables, hidden)
+    copy_context().run(_check_suspects, tables, hidden)  # No context variable can be put back.
     hidden.gap = hidden.gap or _unseen_in(hidden)
     if hidden.unwatched:
         for node in _versions_of_nodes(tables):
