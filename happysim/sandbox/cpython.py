@@ -74,6 +74,11 @@ def is_in_c(kind: type) -> bool:
     )
 
 
+def is_immutable(kind: type) -> bool:
+    """Return whether `setattr` rejects the class `kind`."""
+    return bool(kind.__flags__ & _IMMUTABLE_TYPE)
+
+
 def base_in_c(kind: type) -> type:
     """Return the nearest base of `kind` that stores data in C, or `object` if there is none.
 
@@ -563,7 +568,7 @@ def set_special_method(kind: type, name: str, function: Any) -> None:
 
     A class written in C is left unchanged if its memory layout is not the expected one.
     """
-    if not kind.__flags__ & _IMMUTABLE_TYPE:
+    if not is_immutable(kind):
         type.__setattr__(kind, name, function)
         return
     model, (word, number) = type("Model", (), {name: function}), _SLOTS[name]

@@ -6,6 +6,7 @@ was imported during a check keeps the interceptor instead. Either place becomes 
 
 from __future__ import annotations
 
+import builtins
 import gc
 import sys
 from builtins import id
@@ -17,6 +18,7 @@ from operator import is_, is_not
 from types import (
     BuiltinFunctionType,
     FunctionType,
+    MappingProxyType,
     MethodType,
     MethodWrapperType,
     ModuleType,
@@ -41,7 +43,12 @@ from happysim.sandbox.set_reads import SET_METHODS, intercepted_method, is_set_r
 
 # Limits that keep the walk short if code names a large data structure.
 _OBJECTS_MAX, _ITEMS_MAX = 20_000, 200
-_WRAPPERS = (tuple, partial, MethodType, staticmethod, classmethod, property, type(lru_cache(len)))
+_WRAPPERS = (
+    *(tuple, MappingProxyType),
+    *(partial, MethodType, staticmethod, classmethod, property, type(lru_cache(len))),
+)
+# It is new in Python 3.15.
+_FROZEN_DICT: Any = getattr(builtins, "frozendict", None)
 _METHODS_IN_C = (BuiltinFunctionType, MethodWrapperType)
 _DICTS = (dict, OrderedDict, defaultdict)
 # Exempt modules that bind a clock for their users, also as a default argument.
@@ -228,7 +235,7 @@ def _rebind_in(value: Any) -> Iterable[Any]:
         held = {
             name: each
             for name, each in vars(value).items()
-            if type(each) is FunctionType or not name.startswith(("__", "happysim_"))
+            if callable(each) or not name.startswith(("__", "happysim_"))
         }
         for name in [name for name, each in held.items() if _may_bind(each)]:
             _bind(value, name, vars(value).get, partial(type.__setattr__, value))
@@ -329,14 +336,16 @@ def _may_bind(value: Any) -> bool:
 
 
 def _is_immutable_holder(kind: type) -> bool:
-    """Return whether `kind` is `tuple`, `frozenset` or a named tuple. A patch replaces those."""
-    if kind is tuple or kind is frozenset:
+    """Return whether `kind` is a frozen container or a named tuple. A patch replaces those."""
+    if kind is tuple or kind is frozenset or kind is _FROZEN_DICT:
         return True
     return issubclass(kind, tuple) and kind.__base__ is tuple and "_fields" in vars(kind)
 
 
 def _parts_of(holder: Any) -> list[Any]:
     """Return the elements of such a `holder` without calling its methods, unless it is large."""
+    if type(holder) is _FROZEN_DICT:
+        holder = tuple(holder.values())
     base: Any = frozenset if type(holder) is frozenset else tuple
     return [*base.__iter__(holder)] if base.__len__(holder) <= _ITEMS_MAX else []
 
@@ -347,9 +356,12 @@ def _bind(
     """Add the patch for the function at `key` in `holder`, which `read` and `write` access."""
     found = read(key)
     real = _converted(original, found)
+    if real is not found and _is_immutable_holder(type(found)):  # It may have originals too.
+        found = real
+        write(key, real)
     ours = _converted(intercepted, found) if real is found else found
     patch = Patch(_level_of(ours), partial(read, key), partial(write, key), real, ours)
-    if patch.level == CALLS and _has_set_reader(ours):  # A spawned node needs it too.
+    if _has_set_reader(ours):  # A spawned node needs it too.
         SET_METHODS.add((id(holder), key), patch)
     else:
         PATCHES.add((id(holder), key), patch)
@@ -369,6 +381,8 @@ def _converted(convert: Callable[[Any], Any], value: Any) -> Any:
     made = [_converted(convert, part) for part in parts]
     if all(map(is_, made, parts)):
         return value
+    if kind is _FROZEN_DICT:
+        return kind(zip(value, made, strict=True))
     return frozenset(made) if kind is frozenset else tuple.__new__(kind, made)
 
 
@@ -419,8 +433,11 @@ def _rewrapped(convert: Callable[[Any], Any], value: Any) -> Any:
     if kind is staticmethod and (inner := convert(value.__func__)) is not value.__func__:
         return staticmethod(inner)
     is_partial = kind is partial or kind is partialmethod
-    if is_partial and (inner := convert(value.func)) is not value.func:
-        return kind(inner, *value.args, **value.keywords)
+    if is_partial:  # Its keywords are patched in their dict.
+        parts = value.func, *value.args
+        made = list(map(convert, parts))
+        if not all(map(is_, made, parts)):
+            return kind(*made, **value.keywords)
     if kind is property and (inner := convert(value.fget)) is not value.fget:
         return value.getter(inner)
     return value

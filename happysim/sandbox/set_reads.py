@@ -22,6 +22,7 @@ from types import (
     BuiltinMethodType,
     ClassMethodDescriptorType,
     FrameType,
+    FunctionType,
     MethodType,
     MethodWrapperType,
 )
@@ -189,7 +190,9 @@ def _iadd(first: Any, second: Any, /) -> Any:
 
 
 def _iconcat(first: Any, second: Any, /) -> Any:
-    return _ICONCAT.real(first, _as_added(first, second))
+    # A subclass that was defined during the check lacks the slot for this.
+    concatenate = LIST_IADD if adds_as_list(first) else _ICONCAT.real
+    return concatenate(first, _as_added(first, second))
 
 
 def _add_to_list(real: Any, items: list[Any], added: Any, /) -> Any:
@@ -207,6 +210,7 @@ class _ListMethod:
         self._real = real
         # It calls through C, so that a paused thread is known to have operands that no frame shows.
         self._call = partial(_CALL, _add_to_list, real)
+        # A mock would take this one's signature for that of `__call__`, and demand its `self`.
         self.function = update_wrapper(partial(self._call), real, updated=())
 
     @property
@@ -231,7 +235,7 @@ def _copy_method(method: MethodType, memo: dict[int, Any]) -> Any:
 
 def _from_keys(real: Any, kind: type, keys: Any, value: Any = None, /) -> Any:
     _show_to_sandbox(keys)
-    if getattr(type(keys), "__iter__", None) is _iterate:
+    if getattr(type(keys), "__iter__", None) in (_METHODS[base, "__iter__"] for base in _SETS):
         keys = _sorted_iterator(keys) or keys
     return real(kind, keys, value)
 
@@ -265,12 +269,16 @@ def _before_direct_read(elements: Any, caller: FrameType) -> _IteratedSet | None
     return None
 
 
+def _twin_of(function: Any) -> FunctionType:
+    """Return a copy of `function`, because a replacement can stand for only one original."""
+    return FunctionType(function.__code__, function.__globals__)
+
+
 _METHODS: dict[tuple[type, str], Any] = {
     (set, "__iter__"): _iterate,
-    (frozenset, "__iter__"): _iterate,
+    (frozenset, "__iter__"): _twin_of(_iterate),
     (set, "pop"): _pop,
 }
-register(_SET_POP, _pop)
 # The function of ours for each built-in method that may have been bound before the check.
 _BOUND: dict[Any, Any] = {_SET_POP: _pop}
 for _kind in _DICTS:
@@ -281,10 +289,9 @@ if LISTS_READ_SETS_DIRECTLY:
     _METHODS[list, "__init__"] = _fill_list
     for _real in (LIST_EXTEND, LIST_IADD):
         _method = _METHODS[list, _real.__name__] = _ListMethod(_real)
-        register(_real, _method)
         _BOUND[_real] = _method.function
     _METHODS[set, "__repr__"] = _text
-    _METHODS[frozenset, "__repr__"] = _text
+    _METHODS[frozenset, "__repr__"] = _twin_of(_text)
     # In `list(map(os.urandom, sizes))`, a sandbox must see the caller of `list`, not happysim.
     hide_frames(_fill_list)
     hide_frames(_sorted)
@@ -294,6 +301,9 @@ if LISTS_READ_SETS_DIRECTLY:
     _SORTED = RedirectedBuiltin(sorted, _sorted)
     _IADD = RedirectedBuiltin(operator.iadd, _iadd)
     _ICONCAT = RedirectedBuiltin(operator.iconcat, _iconcat)
+for (_kind, _name), _ours in _METHODS.items():
+    if _name != "fromkeys":  # That is always bound.
+        register(vars(_kind)[_name], _ours)
 
 
 def is_set_reader(ours: Any) -> bool:
@@ -302,7 +312,7 @@ def is_set_reader(ours: Any) -> bool:
         return True
     if type(ours) in (MethodType, staticmethod):
         return is_set_reader(ours.__func__)
-    return type(ours) is partial and is_set_reader(ours.func)
+    return type(ours) is partial and any(map(is_set_reader, (ours.func, *ours.args)))
 
 
 def intercepted_method(method: BuiltinMethodType | MethodWrapperType) -> Any:
@@ -444,8 +454,7 @@ class _SetMethods:
 def _patch_of(kind: type, name: str, ours: Any) -> Patch:
     read = partial(vars(kind).get, name)
     write = attribute_writer(kind, name)
-    # `DirectReads` sees the `+=` of a subclass.
-    if name.startswith("__") and name != "__iadd__":
+    if name.startswith("__"):
         write = partial(_write_for_subclasses, write, kind, name)
     return Patch(CALLS, read, write, read(), ours)
 
@@ -453,7 +462,9 @@ def _patch_of(kind: type, name: str, ours: Any) -> Patch:
 def _write_for_subclasses(write: Callable[[Any], None], base: type, name: str, method: Any) -> None:
     """Let `write` set the special `method` of `base`, and the subclasses inherit it as `name`."""
     write(method)
-    if method is not _METHODS[base, name]:
+    is_ours = method is _METHODS[base, name]
+    # `DirectReads` sees the `+=` of a subclass, which needs the real method for `operator.iconcat`.
+    if is_ours == (name == "__iadd__"):
         return
     subclasses: list[type] = base.__subclasses__()
     for kind in subclasses:

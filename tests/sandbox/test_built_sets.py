@@ -7,12 +7,14 @@ import json
 import operator
 import sys
 import threading
+import time
 from collections import Counter, UserList, deque
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from copy import deepcopy
 from functools import partial, reduce
 from graphlib import TopologicalSorter
+from types import MappingProxyType
 from typing import Any
 from unittest.mock import create_autospec
 
@@ -122,6 +124,21 @@ def extend_user_list(listed, words):
 
 
 STORED = {"extend": list.extend, "add": list.__iadd__, "pop": set.pop, "keys": dict.fromkeys}
+READ_ONLY = MappingProxyType({"keys": dict.fromkeys})
+BESIDE_CLOCK = time.monotonic, dict.fromkeys
+CONCATENATE = partial(reduce, list.__iadd__)
+ITERATORS = {set: set.__iter__, frozenset: frozenset.__iter__}
+TEXTS = {set: set.__repr__, frozenset: frozenset.__repr__}
+FILL = list.__init__
+
+
+def through(methods, words):
+    """Return what the method for the class of the built-in set `words` gives, or else `words`."""
+    return methods[type(words)](words) if type(words) in methods else words
+
+
+class Queue(list):
+    __iadd__ = list.__iadd__
 
 
 class Batch(list):
@@ -146,6 +163,13 @@ STORED_READS = {
     "stored extend": passed_on(lambda listed, words: STORED["extend"](listed, words)),  # noqa: PLW0108
     "stored keys": lambda words: list(STORED["keys"](words)),
     "stored add": lambda words: STORED["add"]([], words),
+    "read-only keys": lambda words: list(READ_ONLY["keys"](words)),
+    "keys beside a clock": lambda words: list(BESIDE_CLOCK[1](words)),
+    "argument of a partial": lambda words: CONCATENATE([words], []),
+    "stored iterator": lambda words: list(through(ITERATORS, words)),
+    "stored text": lambda words: str(through(TEXTS, words)).split("'")[1::2],
+    "stored constructor": passed_on(lambda listed, words: FILL(listed, words)),  # noqa: PLW0108
+    "special method": lambda words: operator.iadd(Queue(), words),
     "stored pop": popped_by_default,
     "in a class": batched,
 }
@@ -205,6 +229,8 @@ READS = {
     "user list": lambda words: UserList(words).data,
 }
 if sys.version_info >= (3, 15):
+    FROZEN = frozendict(keys=dict.fromkeys)  # noqa: F821
+    READS["in a frozen dict"] = lambda words: list(FROZEN["keys"](words))
     READS["frozen keys"] = lambda words: list(frozendict.fromkeys(words))  # noqa: F821
 SETS = {
     "set": lambda: set(WORDS),
@@ -586,6 +612,23 @@ def test_extend_is_still_a_method_of_its_list():
 
     prop = always(reader)(lambda world: is_method() and not world["a"].wrong)
     assert check(prop, by=bfs()).holds
+
+
+def test_a_list_class_that_a_check_defines_concatenates_in_place():
+    kinds = []
+
+    def is_in_place(kind):
+        rows = kind()
+        return operator.iconcat(rows, [1]) is rows
+
+    @always(lambda: World.of(Constant("a")))
+    def defines_a_class(world):
+        kinds.append(type("Rows", (list,), {}))
+        return is_in_place(kinds[-1]) and world["a"].last is not None
+
+    assert check(defines_a_class, by=bfs()).holds
+    PATCHES.release(is_between_tests=False)
+    assert all(map(is_in_place, kinds))
 
 
 def test_a_method_that_only_a_property_has_stored_sorts_a_set():

@@ -13,9 +13,10 @@ from typing import Any
 from happysim.programs.shims.shim_errors import reject_if_accident
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.annotations import signature
+from happysim.sandbox.cpython import attribute_writer, is_immutable
 from happysim.sandbox.early_bindings import METHOD_SHIMS
 from happysim.sandbox.intercept import by_name, here
-from happysim.sandbox.patching import PATCHES, SHIMS, Patch, register
+from happysim.sandbox.patching import PATCHES, SHIMS, Patch, Replacement, register
 
 _SUPPORTS = (
     os.supports_fd,
@@ -31,7 +32,10 @@ def install_shim(owner: Any, name: str, instead: Callable[..., Any]) -> None:
     The call is `instead(sandbox, real, *args, **kwargs)`, and `real` is the original function.
     Outside a program, the original is called directly.
     """
-    PATCHES.replace(owner, name, partial(_shim, owner, name, instead))
+    patch = Replacement(SHIMS, owner, name, partial(_shim, owner, name, instead))
+    if isinstance(owner, type) and is_immutable(owner):
+        patch.write = attribute_writer(owner, name)
+    PATCHES.add(patch, patch)
 
 
 def install_shim_at(owner: Any, path: str, instead: Callable[..., Any]) -> None:

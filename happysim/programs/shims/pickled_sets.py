@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from types import TracebackType
 from typing import Any
 
+from happysim.programs.library import Shim
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import ATOMS
 from happysim.sandbox.set_reads import FROZENSET_ITER, SET_ITER
@@ -18,16 +19,25 @@ from happysim.sandbox.value_summaries import CODE
 _address = object.__hash__
 # These are pickled by name, or left out as the traceback of an exception is.
 _UNPICKLED = (*CODE, logging.Logger, TracebackType)
-# Between a shim and its caller is the frame of `install.py`.
-_CALLER_DEPTH = 2
+# Between `_show_sets` and the program are the frames of a shim and of `install.py`.
+_CALLER_DEPTH = 3
 
 
 def _pickle(sandbox: ProgramSandbox, real: Any, obj: object, *args: Any, **kwargs: Any) -> Any:
     result = real(obj, *args, **kwargs)
-    for held in _sets_in(obj):
+    _show_sets(sandbox, obj)
+    return result
+
+
+def _dump(sandbox: ProgramSandbox, real: Any, pickler: object, obj: object) -> None:
+    real(pickler, obj)
+    _show_sets(sandbox, obj)
+
+
+def _show_sets(sandbox: ProgramSandbox, root: object) -> None:
+    for held in _sets_in(root):
         elements = SET_ITER(held) if type(held) is set else FROZENSET_ITER(held)
         sandbox.see_set_order(elements, sys._getframe(_CALLER_DEPTH), is_subclass=False)
-    return result
 
 
 def _sets_in(root: object) -> Iterator[Any]:
@@ -45,4 +55,8 @@ def _sets_in(root: object) -> Iterator[Any]:
         pending += gc.get_referents(value)
 
 
-SHIMS = {"pickle:dumps": _pickle, "pickle:dump": _pickle}
+SHIMS: dict[str, Shim] = {
+    "pickle:dumps": _pickle,
+    "pickle:dump": _pickle,
+    "pickle:Pickler.dump": _dump,
+}

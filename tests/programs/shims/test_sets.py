@@ -2,6 +2,7 @@
 
 import asyncio
 import copy
+import io
 import itertools
 import json
 import pickle
@@ -72,6 +73,7 @@ def pop_of_stored_method():
 # In this process, each of these gives the same name whenever it is called outside a program.
 FIRSTS = {
     "text of a dataclass": lambda: repr(Point(frozenset(names()))),
+    "pickler": lambda: (file := io.BytesIO(), pickle.Pickler(file).dump(names()))[0].getvalue(),
     "pickle": lambda: pickle.dumps({"to": Member(names())}),
     "sorted sets": lambda: [*map(sorted, sorted({frozenset("a"), frozenset("b")}))],
     "least set": lambda: sorted(min({frozenset("a"), frozenset("b")})),
