@@ -158,7 +158,10 @@ def _writes_out(handler: logging.Handler) -> bool:
     if not isinstance(handler, logging.StreamHandler):
         is_known = type(handler).__module__ in ("logging.handlers", "rich.logging")
         return is_known and not hasattr(handler, "buffer")
-    is_private = type(handler.stream) is io.StringIO and "happysim_mutes" not in vars(
-        handler.stream
-    )
+    is_private = is_in_memory(handler.stream) and "happysim_mutes" not in vars(handler.stream)
     return not is_private or type(handler).__module__ == "_pytest.logging"
+
+
+def is_in_memory(stream: object) -> bool:
+    """Return whether `stream` keeps its text for a test, as that of `capsys` does in a run."""
+    return isinstance(stream, io.StringIO) or type(dict_of(stream).get("buffer")) is io.BytesIO

@@ -24,7 +24,7 @@ from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.shims.log_setup import is_called_by_user
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.intercept import here, sandboxed
-from happysim.sandbox.output import detach_wrappers
+from happysim.sandbox.output import detach_wrappers, is_in_memory
 from happysim.sandbox.virtual_system import WALL_START
 
 _STREAMS_AND_HOOKS = (
@@ -179,7 +179,7 @@ def _add_handler(sandbox: ProgramSandbox, real: Any, logger: Any, hdlr: Any) -> 
         sandbox.patches.follow_items(logger.handlers)
         kind, stream = type(hdlr), getattr(hdlr, "stream", None)
         is_own = is_isolated(kind.__module__) and stream is None
-        if is_own or isinstance(stream, io.StringIO) or vars(hdlr).keys() & {"buffer", "queue"}:
+        if is_own or is_in_memory(stream) or vars(hdlr).keys() & {"buffer", "queue"}:
             _add_listener(sandbox, hdlr)
     real(logger, hdlr)
 

@@ -226,8 +226,12 @@ async def test_socket_of_a_fixture(address):
 async def test_captures(capsys, recwarn):
     print("out")
     warnings.warn("once")
+    import logging, sys
+    logger = logging.Logger("audit")
+    logger.addHandler(logging.StreamHandler(sys.stderr))
+    logger.warning("logged")
     await asyncio.gather(asyncio.to_thread(int), asyncio.to_thread(int))
-    assert capsys.readouterr() == ("out\\n", "") and len(recwarn) == 1
+    assert capsys.readouterr() == ("out\\n", "logged\\n") and len(recwarn) == 1
 
 @pytest.mark.parametrize("end", ["well", "failed"])
 @settings(max_examples=5, database=None, derandomize=True, suppress_health_check=HealthCheck)
