@@ -5,6 +5,7 @@ Review this module for each new Python version. None of its functions runs user 
 
 from __future__ import annotations
 
+import builtins
 import ctypes
 import dis
 import gc
@@ -38,6 +39,9 @@ EXACT_ATOMS: frozenset[type] = frozenset({type(None), int, str, bytes})
 FIELD_ATOMS = EXACT_ATOMS | {bool, float}
 # All atoms: a walk over arbitrary objects stops at these.
 ATOMS = FIELD_ATOMS | {complex, types.EllipsisType}
+
+# None before Python 3.15.
+FROZEN_DICT: Any = getattr(builtins, "frozendict", None)
 
 # Py_TPFLAGS_HEAPTYPE and Py_TPFLAGS_BASETYPE, which every `class` statement sets.
 _CLASS_STATEMENT = 1 << 9 | 1 << 10

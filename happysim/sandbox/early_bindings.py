@@ -6,11 +6,10 @@ was imported during a check keeps the interceptor instead. Either place becomes 
 
 from __future__ import annotations
 
-import builtins
 import gc
 import sys
 from builtins import id
-from collections import Counter, OrderedDict, defaultdict, deque
+from collections import Counter, OrderedDict, UserDict, defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache, partial, partialmethod
 from itertools import compress, count, islice
@@ -28,7 +27,15 @@ from typing import Any
 from weakref import WeakSet
 
 from happysim.sandbox.annotations import is_annotation_code
-from happysim.sandbox.cpython import ATOMS, dict_of, is_in_c, names_in, slot_values, slots_of
+from happysim.sandbox.cpython import (
+    ATOMS,
+    FROZEN_DICT,
+    dict_of,
+    is_in_c,
+    names_in,
+    slot_values,
+    slots_of,
+)
 from happysim.sandbox.intercept import (
     DEFINITIONS,
     EARLY_CALLS,
@@ -47,8 +54,7 @@ _WRAPPERS = (
     *(tuple, MappingProxyType),
     *(partial, MethodType, staticmethod, classmethod, property, type(lru_cache(len))),
 )
-# It is new in Python 3.15.
-_FROZEN_DICT: Any = getattr(builtins, "frozendict", None)
+_PLAIN_HOLDERS = (SimpleNamespace, UserDict)
 _METHODS_IN_C = (BuiltinFunctionType, MethodWrapperType)
 _DICTS = (dict, OrderedDict, defaultdict)
 # Exempt modules that bind a clock for their users, also as a default argument.
@@ -242,12 +248,20 @@ def _rebind_in(value: Any) -> Iterable[Any]:
         return [*value.__bases__, *held.values()]
     if kind in _DICTS or kind in (list, deque):
         return _rebind_items(value)
+    if kind is partial and _may_bind(value.args) and not is_set_reader(value):
+        _bind(value, "args", partial(getattr, value), partial(_set_arguments, value))
     if kind in _WRAPPERS:
         return gc.get_referents(value)
-    if issubclass(kind, ModuleType) or (is_exempt(kind.__module__) and kind is not SimpleNamespace):
+    if issubclass(kind, ModuleType) or (is_exempt(kind.__module__) and kind not in _PLAIN_HOLDERS):
         return ()
     parts = _parts_of(value) if _is_immutable_holder(kind) else ()
-    return [kind, dict_of(value), *_rebind_slots(value), *parts]
+    items = _rebind_items(value) if issubclass(kind, dict) else ()
+    return [kind, dict_of(value), *_rebind_slots(value), *parts, *items]
+
+
+def _set_arguments(call: Any, name: str, arguments: tuple[Any, ...]) -> None:
+    """Change the partial `call` in place, because a copy would not be equal to it."""
+    call.__setstate__((call.func, arguments, call.keywords, vars(call)))
 
 
 def _rebind_slots(value: Any) -> Iterable[Any]:
@@ -297,8 +311,8 @@ def _content(cell: Any, name: str) -> Any:
 
 
 def _rebind_items(container: Any) -> list[Any]:
-    if type(container) in _DICTS:
-        return _rebind_keys(container, [*islice(container, _ITEMS_MAX)])
+    if issubclass(type(container), dict):
+        return _rebind_keys(container, [*islice(dict.keys(container), _ITEMS_MAX)])
     held = [*islice(container, _ITEMS_MAX)]
     for at in [at for at, each in enumerate(held) if _may_bind(each)]:
         _bind(container, at, partial(_item, container), container.__setitem__)
@@ -310,10 +324,12 @@ def _item(items: Sequence[Any], at: int) -> Any:
 
 
 def _rebind_keys(space: dict[Any, Any], keys: Iterable[Any]) -> list[Any]:
-    held = [(key, space[key]) for key in keys if key in space]
+    # The methods of a subclass are the user's code.
+    read = partial(dict.get, space)
+    held = [(key, read(key)) for key in keys if dict.__contains__(space, key)]
     for key, each in held:
         if _may_bind(each):
-            _bind(space, key, space.get, space.__setitem__)
+            _bind(space, key, read, partial(dict.__setitem__, space))
     return [each for _, each in held]
 
 
@@ -327,6 +343,12 @@ def intercept_defaults(function: FunctionType) -> None:
 
 # -- one reference -------------------------------------------------------------------------------
 
+# The patch of each reference, by the address of its holder and its key there.
+_BINDINGS: dict[tuple[int, Any], Patch] = {}
+# The patched copy of each frozen container by its address, and the reverse, so that `is` works.
+_COUNTERPARTS: dict[int, Any] = {}
+_KEPT_ALIVE: list[Any] = []
+
 
 def _may_bind(value: Any) -> bool:
     """Return whether `value` is a patched function or its replacement, or a tuple with one."""
@@ -337,14 +359,14 @@ def _may_bind(value: Any) -> bool:
 
 def _is_immutable_holder(kind: type) -> bool:
     """Return whether `kind` is a frozen container or a named tuple. A patch replaces those."""
-    if kind is tuple or kind is frozenset or kind is _FROZEN_DICT:
+    if kind is tuple or kind is frozenset or kind is FROZEN_DICT:
         return True
     return issubclass(kind, tuple) and kind.__base__ is tuple and "_fields" in vars(kind)
 
 
 def _parts_of(holder: Any) -> list[Any]:
     """Return the elements of such a `holder` without calling its methods, unless it is large."""
-    if type(holder) is _FROZEN_DICT:
+    if type(holder) is FROZEN_DICT:
         holder = tuple(holder.values())
     base: Any = frozenset if type(holder) is frozenset else tuple
     return [*base.__iter__(holder)] if base.__len__(holder) <= _ITEMS_MAX else []
@@ -355,16 +377,20 @@ def _bind(
 ) -> None:
     """Add the patch for the function at `key` in `holder`, which `read` and `write` access."""
     found = read(key)
+    address = id(holder), key
+    if address in _BINDINGS and found is _BINDINGS[address].ours:
+        return
     real = _converted(original, found)
     if real is not found and _is_immutable_holder(type(found)):  # It may have originals too.
         found = real
         write(key, real)
-    ours = _converted(intercepted, found) if real is found else found
+    ours = _converted(intercepted, real) if real is found else found
     patch = Patch(_level_of(ours), partial(read, key), partial(write, key), real, ours)
+    _BINDINGS[address] = patch
     if _has_set_reader(ours):  # A spawned node needs it too.
-        SET_METHODS.add((id(holder), key), patch)
+        SET_METHODS.add(address, patch)
     else:
-        PATCHES.add((id(holder), key), patch)
+        PATCHES.add(address, patch)
 
 
 def _has_set_reader(ours: Any) -> bool:
@@ -381,15 +407,26 @@ def _converted(convert: Callable[[Any], Any], value: Any) -> Any:
     made = [_converted(convert, part) for part in parts]
     if all(map(is_, made, parts)):
         return value
-    if kind is _FROZEN_DICT:
-        return kind(zip(value, made, strict=True))
-    return frozenset(made) if kind is frozenset else tuple.__new__(kind, made)
+    if id(value) not in _COUNTERPARTS or _parts_of(_COUNTERPARTS[id(value)]) != made:
+        copy = _with_parts(value, made)
+        _KEPT_ALIVE.extend((value, copy))
+        _COUNTERPARTS[id(value)] = copy
+        _COUNTERPARTS[id(copy)] = value
+    return _COUNTERPARTS[id(value)]
+
+
+def _with_parts(holder: Any, parts: list[Any]) -> Any:
+    kind = type(holder)
+    if kind is FROZEN_DICT:
+        return kind(zip(holder, parts, strict=True))
+    return frozenset(parts) if kind is frozenset else tuple.__new__(kind, parts)
 
 
 def _level_of(ours: Any) -> int:
-    held = _parts_of(ours) if _is_immutable_holder(type(ours)) else [ours]
-    calls = (dict_of(each).get("_reach") for each in held)
-    return CLOCKS if any(each and each.name in EARLY_CALLS for each in calls) else CALLS
+    if _is_immutable_holder(type(ours)):
+        return min(map(_level_of, _parts_of(ours)), default=CALLS)
+    call = dict_of(ours).get("_reach")
+    return CLOCKS if call and call.name in EARLY_CALLS else CALLS
 
 
 def intercepted(value: Any) -> Any:
@@ -433,11 +470,8 @@ def _rewrapped(convert: Callable[[Any], Any], value: Any) -> Any:
     if kind is staticmethod and (inner := convert(value.__func__)) is not value.__func__:
         return staticmethod(inner)
     is_partial = kind is partial or kind is partialmethod
-    if is_partial:  # Its keywords are patched in their dict.
-        parts = value.func, *value.args
-        made = list(map(convert, parts))
-        if not all(map(is_, made, parts)):
-            return kind(*made, **value.keywords)
+    if is_partial and (inner := convert(value.func)) is not value.func:
+        return kind(inner, *value.args, **value.keywords)
     if kind is property and (inner := convert(value.fget)) is not value.fget:
         return value.getter(inner)
     return value

@@ -9,9 +9,9 @@ while a spawned node is up. The slot of a subclass always looks the method up af
 
 from __future__ import annotations
 
-import builtins
 import copy
 import operator
+import pprint
 import sys
 import threading
 from collections.abc import Callable, Hashable, Iterable, Iterator
@@ -29,6 +29,7 @@ from types import (
 from typing import Any
 
 from happysim.sandbox.cpython import (
+    FROZEN_DICT,
     LISTS_READ_SETS_DIRECTLY,
     PythonSlots,
     RedirectedBuiltin,
@@ -59,8 +60,7 @@ _SET_REPR = set.__repr__
 _FROZENSET_REPR = frozenset.__repr__
 _LIST_INIT = list.__init__
 _CALL: Any = operator.call
-# `frozendict` is new in Python 3.15.
-_DICTS = [kind for name, kind in vars(builtins).items() if name in ("dict", "frozendict")]
+_DICTS = [kind for kind in (dict, FROZEN_DICT) if kind is not None]
 
 
 class Sorting:
@@ -292,6 +292,10 @@ if LISTS_READ_SETS_DIRECTLY:
         _BOUND[_real] = _method.function
     _METHODS[set, "__repr__"] = _text
     _METHODS[frozenset, "__repr__"] = _twin_of(_text)
+    # `pprint` knows a set by that method.
+    _PRINTERS = vars(pprint.PrettyPrinter)["_dispatch"]
+    for _kind in _SETS:
+        _PRINTERS[_METHODS[_kind, "__repr__"]] = _PRINTERS[_kind.__repr__]
     # In `list(map(os.urandom, sizes))`, a sandbox must see the caller of `list`, not happysim.
     hide_frames(_fill_list)
     hide_frames(_sorted)
@@ -312,7 +316,7 @@ def is_set_reader(ours: Any) -> bool:
         return True
     if type(ours) in (MethodType, staticmethod):
         return is_set_reader(ours.__func__)
-    return type(ours) is partial and any(map(is_set_reader, (ours.func, *ours.args)))
+    return type(ours) is partial and is_set_reader(ours.func)
 
 
 def intercepted_method(method: BuiltinMethodType | MethodWrapperType) -> Any:
@@ -464,7 +468,8 @@ def _write_for_subclasses(write: Callable[[Any], None], base: type, name: str, m
     write(method)
     is_ours = method is _METHODS[base, name]
     # `DirectReads` sees the `+=` of a subclass, which needs the real method for `operator.iconcat`.
-    if is_ours == (name == "__iadd__"):
+    is_needed = not is_ours if name == "__iadd__" else is_ours
+    if not is_needed:
         return
     subclasses: list[type] = base.__subclasses__()
     for kind in subclasses:

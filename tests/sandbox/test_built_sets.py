@@ -5,14 +5,15 @@ import heapq
 import itertools
 import json
 import operator
+import pprint
 import sys
 import threading
 import time
-from collections import Counter, UserList, deque
+from collections import Counter, UserDict, UserList, deque
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from copy import deepcopy
-from functools import partial, reduce
+from functools import partial, reduce, update_wrapper
 from graphlib import TopologicalSorter
 from types import MappingProxyType
 from typing import Any
@@ -127,6 +128,9 @@ STORED = {"extend": list.extend, "add": list.__iadd__, "pop": set.pop, "keys": d
 READ_ONLY = MappingProxyType({"keys": dict.fromkeys})
 BESIDE_CLOCK = time.monotonic, dict.fromkeys
 CONCATENATE = partial(reduce, list.__iadd__)
+NESTED = partial(lambda methods, words: list(methods[0](words)), (dict.fromkeys,))
+REGISTRY = type("Registry", (dict,), {})(unique=dict.fromkeys)
+WRAPPED = UserDict(unique=dict.fromkeys)
 ITERATORS = {set: set.__iter__, frozenset: frozenset.__iter__}
 TEXTS = {set: set.__repr__, frozenset: frozenset.__repr__}
 FILL = list.__init__
@@ -166,6 +170,9 @@ STORED_READS = {
     "read-only keys": lambda words: list(READ_ONLY["keys"](words)),
     "keys beside a clock": lambda words: list(BESIDE_CLOCK[1](words)),
     "argument of a partial": lambda words: CONCATENATE([words], []),
+    "tuple in a partial": NESTED,
+    "in a subclass of dict": lambda words: list(REGISTRY["unique"](words)),
+    "in a user dict": lambda words: list(WRAPPED["unique"](words)),
     "stored iterator": lambda words: list(through(ITERATORS, words)),
     "stored text": lambda words: str(through(TEXTS, words)).split("'")[1::2],
     "stored constructor": passed_on(lambda listed, words: FILL(listed, words)),  # noqa: PLW0108
@@ -612,6 +619,38 @@ def test_extend_is_still_a_method_of_its_list():
 
     prop = always(reader)(lambda world: is_method() and not world["a"].wrong)
     assert check(prop, by=bfs()).holds
+
+
+def retry(sleep):
+    return sleep
+
+
+RETRY = update_wrapper(partial(retry, time.sleep), retry)
+HOOKS = [RETRY]
+METHODS = (dict.fromkeys, len)
+
+
+def keeps_identities(methods=METHODS):
+    return RETRY in HOOKS and RETRY.__name__ == "retry" and methods is METHODS
+
+
+def test_the_holders_of_stored_methods_stay_the_same_objects():
+    before = METHODS
+    for _ in range(2):
+        assert check(always(reader)(lambda world: keeps_identities()), by=bfs()).holds
+    PATCHES.release(is_between_tests=False)
+    assert keeps_identities()
+    assert METHODS is before
+    assert RETRY() is time.sleep
+
+
+def test_pprint_still_breaks_the_lines_of_a_set():
+    def texts():
+        return [pprint.pformat(kind(WORDS), width=20) for kind in (set, frozenset)]
+
+    PATCHES.release(is_between_tests=False)
+    expected = texts()
+    assert check(always(reader)(lambda world: texts() == expected), by=bfs()).holds
 
 
 def test_a_list_class_that_a_check_defines_concatenates_in_place():

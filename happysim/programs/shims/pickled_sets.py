@@ -6,12 +6,12 @@ import gc
 import logging
 import sys
 from collections.abc import Iterator
-from types import TracebackType
+from types import FunctionType, TracebackType
 from typing import Any
 
 from happysim.programs.library import Shim
 from happysim.programs.shims.time_and_random import ProgramSandbox
-from happysim.sandbox.cpython import ATOMS
+from happysim.sandbox.cpython import ATOMS, makes_set
 from happysim.sandbox.set_reads import FROZENSET_ITER, SET_ITER
 from happysim.sandbox.value_summaries import CODE
 
@@ -19,6 +19,8 @@ from happysim.sandbox.value_summaries import CODE
 _address = object.__hash__
 # These are pickled by name, or left out as the traceback of an exception is.
 _UNPICKLED = (*CODE, logging.Logger, TracebackType)
+# These stand for the unknown elements of a set.
+_ANY_TEXTS = "a", "b"
 # Between `_show_sets` and the program are the frames of a shim and of `install.py`.
 _CALLER_DEPTH = 3
 
@@ -35,13 +37,24 @@ def _dump(sandbox: ProgramSandbox, real: Any, pickler: object, obj: object) -> N
 
 
 def _show_sets(sandbox: ProgramSandbox, root: object) -> None:
-    for held in _sets_in(root):
-        elements = SET_ITER(held) if type(held) is set else FROZENSET_ITER(held)
-        sandbox.see_set_order(elements, sys._getframe(_CALLER_DEPTH), is_subclass=False)
+    caller = sys._getframe(_CALLER_DEPTH)
+    for value in _objects_in(root):
+        kind = type(value)
+        if kind in (set, frozenset) and len(value) > 1:
+            elements = SET_ITER(value) if kind is set else FROZENSET_ITER(value)
+            sandbox.see_set_order(elements, caller, is_subclass=False)
+        elif _pickles_new_set(kind):
+            sandbox.see_set_order(_ANY_TEXTS, caller, is_subclass=False)
 
 
-def _sets_in(root: object) -> Iterator[Any]:
-    """Yield the built-in sets of several elements that `root` holds."""
+def _pickles_new_set(kind: type) -> bool:
+    """Return whether a method that gives the state of a `kind` may build a set."""
+    methods = (getattr(kind, name) for name in ("__getstate__", "__reduce__", "__reduce_ex__"))
+    return any(type(method) is FunctionType and makes_set(method.__code__) for method in methods)
+
+
+def _objects_in(root: object) -> Iterator[Any]:
+    """Yield `root` and the objects that it holds, if they are pickled by value."""
     pending: list[Any] = [root]
     seen = {}
     while pending:
@@ -50,8 +63,7 @@ def _sets_in(root: object) -> Iterator[Any]:
         if kind in ATOMS or issubclass(kind, _UNPICKLED) or _address(value) in seen:
             continue
         seen[_address(value)] = value
-        if kind in (set, frozenset) and len(value) > 1:
-            yield value
+        yield value
         pending += gc.get_referents(value)
 
 

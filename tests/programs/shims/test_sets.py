@@ -31,6 +31,11 @@ from happysim.spec import gate
 pytestmark = pytest.mark.usefixtures("finer_steps")
 
 
+class Roster:
+    def __getstate__(self):
+        return {"names": set(names())}
+
+
 class Member:
     def __init__(self, name):
         self.name = name
@@ -74,6 +79,7 @@ def pop_of_stored_method():
 FIRSTS = {
     "text of a dataclass": lambda: repr(Point(frozenset(names()))),
     "pickler": lambda: (file := io.BytesIO(), pickle.Pickler(file).dump(names()))[0].getvalue(),
+    "pickled state": lambda: pickle.dumps(Roster()),
     "pickle": lambda: pickle.dumps({"to": Member(names())}),
     "sorted sets": lambda: [*map(sorted, sorted({frozenset("a"), frozenset("b")}))],
     "least set": lambda: sorted(min({frozenset("a"), frozenset("b")})),
