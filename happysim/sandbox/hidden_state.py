@@ -20,7 +20,7 @@ from happysim.sandbox.cached_results import MutatedResults
 from happysim.sandbox.code_observer import CodeObserver
 from happysim.sandbox.cpython import ATOMS, nested_code
 from happysim.sandbox.intercept import sandboxed
-from happysim.sandbox.library_places import Cache, variables_of_library
+from happysim.sandbox.library_places import Cache, MemberNames, variables_of_library
 from happysim.sandbox.named_places import (
     AttributeNames,
     Walk,
@@ -256,7 +256,9 @@ class HiddenState:
             self._of_libraries[key] = look
             self.library_places.add(place)
             if not self._is_allowed(place):
-                self.suspects.add(place, look, is_of_library=True)
+                # Nearly all handlers would be slowed if those of Python were compared at each call.
+                is_standard = self.ownership.of_module(place.owner) is Owner.PYTHON
+                self.suspects.add(place, look, is_of_library=not is_standard)
 
     def _arm(self) -> None:
         """Begin to compare the new variables after each call, and the opaque objects in them."""
@@ -449,7 +451,7 @@ def _holder_of(look: Callable[[], Any]) -> object:
         return look.space
     if isinstance(look, Cache):
         return look.cached
-    return look.owner if isinstance(look, Attribute) else look
+    return look.owner if isinstance(look, Attribute | MemberNames) else look
 
 
 def _is_container_with_attributes(value: object) -> bool:

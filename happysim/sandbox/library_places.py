@@ -5,8 +5,8 @@ from __future__ import annotations
 import dataclasses
 import sys
 from builtins import id  # A check for determinism replaces the builtin.
-from collections.abc import Container, Iterable, Iterator
-from types import CodeType, FrameType, ModuleType
+from collections.abc import Container, Iterable, Iterator, Set
+from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
 from happysim.sandbox.cached_results import caches_in
@@ -18,11 +18,18 @@ from happysim.sandbox.place_names import (
     Places,
     place_in,
     place_of_attribute,
+    place_of_attributes,
     place_of_global,
 )
 from happysim.sandbox.saved_values import ClassAttribute, Global
 from happysim.sandbox.stacks import variables_of
 from happysim.sandbox.value_summaries import CODE
+
+# Python itself keeps these in a module or a class.
+_OF_PYTHON = frozenset(
+    {"__builtins__", "__loader__", "__spec__", "__warningregistry__", "__slotnames__"}
+    | {"__annotate_func__", "__annotations__", "__annotations_cache__"}
+)
 
 
 @dataclasses.dataclass
@@ -35,13 +42,25 @@ class Cache:
         return self.cached
 
 
+@dataclasses.dataclass(eq=False)
+class MemberNames:
+    """The getter that detects names which are added to `owner`, a class or a module's globals."""
+
+    owner: Any
+
+    def __call__(self) -> list[str]:
+        space = self.owner if type(self.owner) is dict else vars(self.owner)
+        return [name for name in space if name not in _OF_PYTHON]
+
+
 def variables_of_library(frame: FrameType, ownership: Ownership) -> Places:
     """Return the globals and class attributes that the library's function in `frame` names.
 
-    One that is absent, or that holds code, counts only if this function may assign to it.
+    One that is absent, or that holds code, counts only if this function may assign to it. If it
+    may compute their names, all count.
     """
     code = frame.f_code
-    names = {name for name in names_in(code) if name[:2] != "__"}
+    names = set(names_in(code) - _OF_PYTHON)
     assigned = names & assigned_names(code)
     spaces = [frame.f_globals, *imported_globals(code, frame.f_globals)]
     # A method's own class is a global too, which it reaches through `self` or `cls`.
@@ -52,8 +71,11 @@ def variables_of_library(frame: FrameType, ownership: Ownership) -> Places:
         if id(space) in seen or ownership.of_module(space.get("__name__")) is not Owner.LIBRARY:
             continue
         seen.add(id(space))
-        has_computed_name = "setattr" in names and space is not frame.f_globals
-        found |= named_globals(space, space if has_computed_name else names, assigned)
+        found |= named_globals(space, names, assigned)
+        is_own = space is frame.f_globals
+        # The `__getattr__` of a module only keeps what it has imported.
+        if ("globals" if is_own else "setattr") in names and code.co_qualname != "__getattr__":
+            found |= _all_globals(space)
         values = [space[name] for name in sorted(names & space.keys())]
         spaces += [namespace_of(value) for value in values if issubclass(type(value), ModuleType)]
         holders += values
@@ -61,6 +83,40 @@ def variables_of_library(frame: FrameType, ownership: Ownership) -> Places:
     for kind in (base for holder in classes for base in holder.__mro__):
         if ownership.of_module(kind.__module__) is Owner.LIBRARY:
             found |= _named_attributes(kind, names, assigned) | caches_of_class(kind)
+            if "setattr" in names:
+                found |= _all_attributes(kind)
+    return found
+
+
+def _all_globals(space: dict[str, Any]) -> Places:
+    module = str(space.get("__name__"))
+    place = Place(module, "__dict__", f"the globals of {module}")
+    return named_globals(space, space) | {place: MemberNames(space)}
+
+
+def _all_attributes(kind: type) -> Places:
+    names = MemberNames(kind)
+    return _named_attributes(kind, set(names()), set()) | {place_of_attributes(kind): names}
+
+
+def variables_of_standard_code(value: object, names: Set[str], ownership: Ownership) -> Places:
+    """Return the globals that the user's code reaches through `value`, of the standard library.
+
+    That is a function, or a module of which the code uses `names`. The functions that those call in
+    turn are not followed, because their globals are caches.
+    """
+    if type(value) is FunctionType:
+        space, names = value.__globals__, names_in(value.__code__)
+    elif type(value) is ModuleType:
+        space = vars(value)
+    else:
+        return {}
+    if "__file__" not in space or ownership.of_module(space.get("__name__")) is not Owner.PYTHON:
+        return {}
+    found = named_globals(space, names)
+    if type(value) is ModuleType:
+        for name in sorted(space.keys() & names):
+            found |= variables_of_standard_code(space[name], set(), ownership)
     return found
 
 
@@ -101,7 +157,7 @@ def named_globals(
 ) -> Places:
     """Return the globals `names` of `space`. Those that hold code must be `assigned`."""
     module = str(space.get("__name__"))
-    named = sorted(name for name in space.keys() & names if name[:2] != "__")
+    named = sorted((space.keys() & names) - _OF_PYTHON)
     watched = [name for name in named if name in assigned or type(space[name]) not in CODE]
     return {place_of_global(module, name): Global(space, name) for name in watched}
 

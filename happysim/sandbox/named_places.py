@@ -29,6 +29,7 @@ from happysim.sandbox.library_places import (
     imported_globals,
     named_globals,
     place_of_cache,
+    variables_of_standard_code,
 )
 from happysim.sandbox.other_tools import namespace_of
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
@@ -37,6 +38,7 @@ from happysim.sandbox.place_names import (
     Places,
     place_in,
     place_of_attribute,
+    place_of_attributes,
     place_of_global,
 )
 from happysim.sandbox.rejecting_sandbox import is_free_module
@@ -180,11 +182,14 @@ class Walk:
     def _in_function(self, function: FunctionType) -> list[Any]:
         """Add the places of `function`, and return their values."""
         values = _named(function, self.places, self._ownership)
-        for module in values:
-            if type(module) is ModuleType:
-                space = vars(module)
-                if self._notes_library(space.get("__name__")):
-                    self.library_places |= named_globals(space, names_in(function.__code__))
+        names = names_in(function.__code__)
+        is_users = self._ownership.of_module(function.__module__) is Owner.USER
+        for value in values:
+            if type(value) is ModuleType and self._notes_library(vars(value).get("__name__")):
+                self.library_places |= named_globals(vars(value), names)
+            elif is_users and (places := variables_of_standard_code(value, names, self._ownership)):
+                self.library_places |= places
+                self.libraries.update(place.owner.partition(".")[0] for place in places)
         return values
 
 
@@ -232,7 +237,7 @@ def _in_class(kind: type, found: Places) -> list[Any]:
     attributes = _attributes(kind)
     for name in attributes:
         found[place_of_attribute(kind, name)] = ClassAttribute(kind, name)
-    found[place_in(kind, "__dict__", f"the attributes of {kind.__name__}")] = AttributeNames(kind)
+    found[place_of_attributes(kind)] = AttributeNames(kind)
     values = [each for each in vars(kind).values() if type(each) in CODE]
     values += attributes.values()
     marked = [handles for each in values for handles in HANDLES.of(each)]

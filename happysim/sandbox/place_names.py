@@ -57,6 +57,11 @@ def place_of_attribute(kind: type, name: str) -> Place:
     return place_in(kind, name, f"{kind.__name__}.{name}")
 
 
+def place_of_attributes(kind: type) -> Place:
+    """Return the place that stands for the names of the attributes of the class `kind`."""
+    return place_in(kind, "__dict__", f"the attributes of {kind.__name__}")
+
+
 def place_in(holder: Any, name: str, text: str) -> Place:
     """Return the place `name` in `holder`, which is a class or a function."""
     owner = f"{holder.__module__}.{holder.__qualname__}".rpartition(".")[0]

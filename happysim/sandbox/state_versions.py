@@ -17,7 +17,8 @@ from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from happysim.sandbox.cached_results import CACHED
-from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c, slots_of
+from happysim.sandbox.cpython import ATOMS, FROZEN_DICT, attributes_of, base_in_c, slots_of
+from happysim.sandbox.library_places import MemberNames
 from happysim.sandbox.named_places import AttributeNames
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.place_names import Place
@@ -36,7 +37,7 @@ from happysim.sandbox.value_summaries import (
 _RECORDERS = frozenset(
     {"opentelemetry", "prometheus_client", "rich", "tqdm"}
     | {"unittest", "_pytest", "pluggy", "hypothesis"}
-    | {"threading", "concurrent", "asyncio", "multiprocessing", "os", "typing"}
+    | {"threading", "concurrent", "asyncio", "multiprocessing", "os", "typing", "copy"}
 )
 _CONTEXTS_OF_LOGS = ("structlog.contextvars", "structlog.threadlocal")
 # A version with more objects is incomplete, so it cannot be put back.
@@ -96,6 +97,8 @@ def _form_of(value: Any, numbers: dict[int, int]) -> object:
     kind = type(value)
     if issubclass(kind, tuple):
         return kind, *(_form_of(item, numbers) for item in tuple.__iter__(value))
+    if kind is FROZEN_DICT:  # Its `==` ignores the order.
+        return kind, _form_of(tuple(value.items()), numbers)
     if issubclass(kind, frozenset):
         return kind, frozenset(_form_of(item, numbers) for item in value)
     if kind in ATOMS or (id(value) in numbers and _is_value_in_c(kind)):
@@ -118,6 +121,9 @@ class Version:
         if isinstance(look, AttributeNames):
             restore = partial(_restore_methods, look.kind, _methods_of(look.kind))
             self._add_part(place, lambda: [*_methods_of(look.kind).values()], restore)
+            return
+        if isinstance(look, MemberNames):
+            self._add_part(place, look, None)
             return
         if isinstance(look, Global | Attribute):
             self._add_part(place, lambda: [look()], look.saved())

@@ -217,7 +217,7 @@ class SuspectState:
                 if not _makes_all([make_call], version, may_raise=True):
                     return False
                 if len(self._variables) > variables:  # The versions so far lack the new ones.
-                    return self._tries_sequences(calls)
+                    return False
                 if not (are_all_tried and version.changed()):
                     continue
                 difference = self._first.difference()

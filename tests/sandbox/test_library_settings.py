@@ -1,7 +1,13 @@
 """A handler that depends on a setting of a published library has no proof. Plain uses keep it."""
 
+import base64
 import contextvars
+import copy
 import json
+import mimetypes
+import re
+from mimetypes import add_type, guess_type
+from urllib.parse import urlparse
 
 import numpy as np
 import pydantic
@@ -45,6 +51,19 @@ def test_repeated_calls_leave_no_variable_in_the_context():
     assert contextvars.Context().run(bound_names).count("structlog_term") == 1
 
 
+@pytest.mark.parametrize("is_imported", [False, True], ids=["module", "function"])
+def test_a_registry_of_the_standard_library_leaves_no_proof(is_imported, monkeypatch):
+    monkeypatch.setattr(mimetypes, "_db", mimetypes.MimeTypes())
+    if is_imported:
+        design = (lambda step: add_type("a/b", ".acme")), (lambda: guess_type("a.acme")[0])
+    else:
+        design = (
+            lambda step: mimetypes.add_type("a/b", ".acme"),
+            lambda: mimetypes.guess_type("a.acme")[0],
+        )
+    assert is_caught(*design)
+
+
 class Vote(pydantic.BaseModel):
     term: int
     voters: list[str] = []
@@ -81,6 +100,13 @@ def logs(step):
     structlog.get_logger().bind(step=step).info("voted")
 
 
-@pytest.mark.parametrize("use", [validates, computes, signs, encodes, logs])
+def parses(step):
+    url = urlparse(f"http://node{step}/index.html")
+    assert re.fullmatch(f"node{step}", url.netloc)
+    assert mimetypes.guess_type(url.path)[0] == "text/html"
+    assert base64.b85decode(base64.b85encode(copy.deepcopy([b"a"])[0])) == b"a"
+
+
+@pytest.mark.parametrize("use", [validates, computes, signs, encodes, logs, parses])
 def test_a_plain_use_keeps_the_proof(use):
     assert check_with(use, lambda: True, steps=100).holds

@@ -277,6 +277,38 @@ def digits_of(number):
     return list(str(number))
 
 
+__private = False
+
+
+def in_private_global(sets=None):
+    global __private
+    if sets is not None:
+        __private = sets
+    return __private
+
+
+class Options:
+    __flag__ = False
+
+
+def in_special_attribute(sets=None):
+    if sets is not None:
+        Options.__flag__ = sets
+    return Options.__flag__
+
+
+def in_new_attribute(sets=None, name="flag"):
+    if sets is not None:
+        setattr(Options, name, sets)
+    return getattr(Options, name, False)
+
+
+def in_new_global(sets=None, name="flag"):
+    if sets is not None:
+        globals()[name] = sets
+    return globals().get(name, False)
+
+
 CHOICES = {"memory": Bag(), "disk": Bag()}
 chosen = None
 is_degraded = False
@@ -590,6 +622,10 @@ def test_nor_does_a_read_in_a_step_that_is_too_late_to_be_repeated(library):
         "in_hook_of_module",
         "in_option",
         "in_result",
+        "in_private_global",
+        "in_special_attribute",
+        "in_new_attribute",
+        "in_new_global",
     ],
 )
 def test_nor_does_a_brief_value_that_a_library_keeps_elsewhere(library, name):
@@ -677,6 +713,18 @@ def test_a_value_that_only_another_order_stores_is_an_error(library, kind):
             lambda: library.choose(first),
             lambda: library.choose(second),
             lambda: not library.is_chosen(second),
+        )
+
+
+@pytest.mark.skipif(sys.version_info < (3, 15), reason="frozendict is new in 3.15")
+def test_so_is_another_order_of_a_frozen_dict(library):
+    first = frozendict(a=1, b=1)  # noqa: F821
+    second = frozendict(b=1, a=1)  # noqa: F821
+    with pytest.raises(DeterminismError, match="`chosen`"):
+        check_in_any_order(
+            lambda: library.choose(first | {"c": 1}),
+            lambda: library.choose(second | {"c": 1}),
+            lambda: [*(library.chosen or "")] != ["b", "a", "c"],
         )
 
 
