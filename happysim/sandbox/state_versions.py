@@ -34,6 +34,7 @@ from happysim.sandbox.value_summaries import (
 )
 
 # The objects of these packages only record what happens, or they hold a whole session.
+# The table of `copy` holds one of our patches.
 _RECORDERS = frozenset(
     {"opentelemetry", "prometheus_client", "rich", "tqdm"}
     | {"unittest", "_pytest", "pluggy", "hypothesis"}
