@@ -13,6 +13,7 @@ from contextlib import suppress
 from contextvars import ContextVar
 from functools import partial
 from operator import is_
+from types import FunctionType
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
@@ -102,6 +103,10 @@ def _form_of(value: Any, numbers: dict[int, int]) -> object:
         return kind, _form_of(tuple(value.items()), numbers)
     if issubclass(kind, frozenset):
         return kind, frozenset(_form_of(item, numbers) for item in value)
+    if kind in (staticmethod, classmethod):
+        return kind, _form_of(value.__func__, numbers)
+    if kind is FunctionType and not (value.__closure__ or value.__defaults__ or vars(value)):
+        return kind, id(value.__code__), id(value.__kwdefaults__)
     if kind in ATOMS or (id(value) in numbers and _is_value_in_c(kind)):
         return kind, value
     return (kind, None, numbers[id(value)]) if id(value) in numbers else id(value)
