@@ -21,7 +21,7 @@ from happysim.sandbox.place_names import (
     place_of_attributes,
     place_of_global,
 )
-from happysim.sandbox.saved_values import ClassAttribute, Global
+from happysim.sandbox.saved_values import Attribute, ClassAttribute, Global
 from happysim.sandbox.stacks import variables_of
 from happysim.sandbox.value_summaries import CODE
 
@@ -79,6 +79,9 @@ def variables_of_library(frame: FrameType, ownership: Ownership) -> Places:
         values = [space[name] for name in sorted(names & space.keys())]
         spaces += [namespace_of(value) for value in values if issubclass(type(value), ModuleType)]
         holders += values
+    if assigned or "setattr" in names:
+        for function in (holder for holder in holders if type(holder) is FunctionType):
+            found[place_of_attributes(function)] = Attribute(function, "__dict__")
     classes: list[Any] = [holder for holder in holders if issubclass(type(holder), type)]
     for kind in (base for holder in classes for base in holder.__mro__):
         if ownership.of_module(kind.__module__) is Owner.LIBRARY:
@@ -136,6 +139,12 @@ def _named_attributes(kind: type, names: set[str], assigned: set[str]) -> Places
     data = {name for name in names & members.keys() if not _is_code_of_class(members[name])}
     watched = sorted(data | assigned)
     return {place_of_attribute(kind, name): ClassAttribute(kind, name) for name in watched}
+
+
+def special_attributes(kind: type, names: Set[str]) -> Places:
+    """Return those of `names` that are data of the class `kind`, although they begin with `__`."""
+    special = {name for name in names - _OF_PYTHON if name.startswith("__")}
+    return _named_attributes(kind, special, set())
 
 
 def _is_code_of_class(member: object) -> bool:

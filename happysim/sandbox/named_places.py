@@ -29,6 +29,7 @@ from happysim.sandbox.library_places import (
     imported_globals,
     named_globals,
     place_of_cache,
+    special_attributes,
     variables_of_standard_code,
 )
 from happysim.sandbox.other_tools import namespace_of
@@ -113,7 +114,17 @@ class Walk:
         if function not in self._known:
             self.visited.add(function)
             self.follow(self._in_function(function))
-        self.follow([class_of_call(frame)])  # A method can change it through `self` or `cls`.
+        kind = class_of_call(frame)  # A method can change it through `self` or `cls`.
+        self._add_special_attributes(kind, code)
+        self.follow([kind])
+
+    def _add_special_attributes(self, kind: Any, code: CodeType) -> None:
+        """If `kind` is a class, add its attributes such as `__registry__` that `code` names."""
+        if not issubclass(type(kind), type):
+            return
+        for base in kind.__mro__:
+            if self._ownership.of_module(base.__module__) is Owner.USER:
+                self.places |= special_attributes(base, names_in(code))
 
     def follow(self, roots: Iterable[Any]) -> None:
         """Follow `roots` through attributes and containers, and code through its names."""
@@ -185,6 +196,7 @@ class Walk:
         names = names_in(function.__code__)
         is_users = self._ownership.of_module(function.__module__) is Owner.USER
         for value in values:
+            self._add_special_attributes(value, function.__code__)
             if type(value) is ModuleType and self._notes_library(vars(value).get("__name__")):
                 self.library_places |= named_globals(vars(value), names)
             elif is_users and (places := variables_of_standard_code(value, names, self._ownership)):

@@ -57,9 +57,9 @@ def place_of_attribute(kind: type, name: str) -> Place:
     return place_in(kind, name, f"{kind.__name__}.{name}")
 
 
-def place_of_attributes(kind: type) -> Place:
-    """Return the place that stands for the names of the attributes of the class `kind`."""
-    return place_in(kind, "__dict__", f"the attributes of {kind.__name__}")
+def place_of_attributes(holder: Any) -> Place:
+    """Return the place that stands for all attributes of `holder`, a class or a function."""
+    return place_in(holder, "__dict__", f"the attributes of {holder.__name__}")
 
 
 def place_in(holder: Any, name: str, text: str) -> Place:

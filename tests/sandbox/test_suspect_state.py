@@ -303,6 +303,12 @@ def in_new_attribute(sets=None, name="flag"):
     return getattr(Options, name, False)
 
 
+def in_new_attribute_of_function(sets=None):
+    if sets is not None:
+        yes.flag = sets
+    return getattr(yes, "flag", False)
+
+
 def in_new_global(sets=None, name="flag"):
     if sets is not None:
         globals()[name] = sets
@@ -625,6 +631,7 @@ def test_nor_does_a_read_in_a_step_that_is_too_late_to_be_repeated(library):
         "in_private_global",
         "in_special_attribute",
         "in_new_attribute",
+        "in_new_attribute_of_function",
         "in_new_global",
     ],
 )
@@ -808,6 +815,23 @@ def test_a_brief_change_to_an_equal_number_of_another_class_is_an_error(size, eq
         check_with(write_table, lambda: str(table[size]) == "1", steps=40)
     with pytest.raises(DeterminismError, match="changes `number`"):
         check_with(write_number, lambda: str(number) == "1", steps=40)
+
+
+@pytest.mark.parametrize("is_in_method", [False, True])
+def test_so_is_a_class_attribute_with_a_special_name(is_in_method):
+    class Plugins:
+        __registry__ = {}
+
+    class Registering(Plugins):
+        @classmethod
+        def add(cls, step):
+            cls.__registry__[step] = True
+
+    def add(step):
+        Plugins.__registry__[step] = True
+
+    with pytest.raises(DeterminismError, match=r"Plugins\.__registry__"):
+        check_with((lambda step: Registering.add(step)) if is_in_method else add, lambda: True)  # noqa: PLW0108
 
 
 def test_so_is_a_file_in_memory():
