@@ -35,15 +35,12 @@ SET_ORDERS = "set orders"
 TIMES = "times"
 IDLE_HOURS = "idle hours"
 # Later searches show properties further states: those between two callbacks of an event loop, those
-# before each line of a thread, which end their runs, those with one or two preempted threads, and
-# those before each line after a preemption, which end their runs too.
+# before each line of a thread, which end their runs, and those with one or two preempted threads.
 BETWEEN_CALLBACKS = "between callbacks"
 EVERY_LINE = "every line"
 TWO_PREEMPTIONS = "two preemptions"
-AFTER_RACES = "after races"
-FINER_STATES = frozenset({BETWEEN_CALLBACKS, EVERY_LINE, TWO_PREEMPTIONS, AFTER_RACES})
+FINER_STATES = frozenset({BETWEEN_CALLBACKS, EVERY_LINE, TWO_PREEMPTIONS})
 FINER_OPTIONS = (
-    AFTER_RACES,
     BETWEEN_CALLBACKS,
     CUTS,
     DRAWS,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NamedTuple
 
 from happysim.model.note import Note
 from happysim.model.program_control import ProgramControl
@@ -24,6 +24,16 @@ class RunPhase(enum.Enum):
     REPEATED = enum.auto()
     # The horizon has cut the run.
     CUT = enum.auto()
+
+
+class Preemptions(NamedTuple):
+    """How many preemptions between lines have `begun` in a run, and how many are `ongoing`."""
+
+    begun: int
+    ongoing: int
+
+
+NO_PREEMPTIONS = Preemptions(0, 0)
 
 
 class ProgramNode:
@@ -95,6 +105,10 @@ class ProgramNode:
     def happysim_is_between_lines(self) -> bool:
         """Return whether a thread is in the preemption that its program gets by default."""
         return False
+
+    def happysim_preemptions(self) -> list[Preemptions]:
+        """Return the preemptions that each of its programs has got by default."""
+        return []
 
     def happysim_is_between_callbacks(self) -> bool:
         """Return whether an event loop has stopped only so that properties see this state."""

@@ -37,10 +37,12 @@ _ADVICE = {
     "node an id in a field",
     "os.times": "that reads real clocks; use a timer, host.set_timer(name, seconds)",
 }
+LOGGING_PACKAGES = ("logging", "loguru", "structlog")
 # Packages whose calls do not affect a run: log lines have timestamps, an import runs only once, and
 # debuggers and coverage tools only observe.
 _EXEMPT_PACKAGES = {
-    *("logging", "loguru", "structlog", "warnings", "weakref"),
+    *LOGGING_PACKAGES,
+    *("warnings", "weakref"),
     *("importlib", "_frozen_importlib", "_frozen_importlib_external"),
     *("bdb", "pdb", "coverage", "debugpy", "pydevd", "_pydevd_bundle"),
 }

@@ -19,7 +19,7 @@ from happysim.model.program_form import (
     TWO_PREEMPTIONS,
     finer_steps,
 )
-from happysim.model.program_node import is_program
+from happysim.model.program_node import Preemptions, is_program
 from happysim.spec.scenario import Scenario
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
@@ -90,6 +90,14 @@ def is_between_lines(scenario: Scenario, world: Any) -> bool:
     if PREEMPTIONS not in options or EVERY_LINE in options or TWO_PREEMPTIONS in options:
         return False
     return any(node.happysim_is_between_lines() for node in _programs_in(world))
+
+
+def preemptions_in(world: Any) -> Preemptions:
+    """Return the sum of the preemptions that the programs of `world` have got by default."""
+    counts = [count for node in _programs_in(world) for count in node.happysim_preemptions()]
+    begun = sum(count.begun for count in counts)
+    ongoing = sum(count.ongoing for count in counts)
+    return Preemptions(begun, ongoing)
 
 
 def is_between_callbacks(world: Any) -> bool:

@@ -6,7 +6,7 @@ from typing import Any, ClassVar
 
 from happysim.model.node import Handlers, Node
 from happysim.model.note import Note
-from happysim.model.program_node import ProgramNode
+from happysim.model.program_node import Preemptions, ProgramNode
 from happysim.model.raised import Raised, assertion_at
 from happysim.programs.errors import Stuck
 from happysim.programs.states.local_state import LocalState
@@ -53,6 +53,9 @@ class Member(ProgramNode, Node):
 
     def happysim_is_between_lines(self) -> bool:
         return self.happysim_local().is_between_lines
+
+    def happysim_preemptions(self) -> list[Preemptions]:
+        return [self.happysim_local().default_preemptions]
 
     def happysim_is_between_callbacks(self) -> bool:
         return self.happysim_local().is_between_callbacks

@@ -22,7 +22,7 @@ from happysim.model.node import Node, durable, on
 from happysim.model.note import Note, joined
 from happysim.model.program_control import Branched
 from happysim.model.program_form import BY_HASH, ENDLESS, ON_LINKS, ONE_NODE, TIMED
-from happysim.model.program_node import ProgramNode, RunPhase
+from happysim.model.program_node import Preemptions, ProgramNode, RunPhase
 from happysim.model.site import OLD_PACE
 from happysim.model.submission import Submission
 from happysim.programs.config import US_PER_S, ProgramConfig, in_one_world
@@ -155,6 +155,9 @@ class Program(ProgramNode, Node):
 
     def happysim_is_between_lines(self) -> bool:
         return any(local.is_between_lines for local in self.happysim_locals())
+
+    def happysim_preemptions(self) -> list[Preemptions]:
+        return [local.default_preemptions for local in self.happysim_locals()]
 
     def happysim_is_between_callbacks(self) -> bool:
         return any(local.is_between_callbacks for local in self.happysim_locals())

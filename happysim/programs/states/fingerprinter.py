@@ -281,6 +281,7 @@ def fill_running(local: LocalState, instance: Instance, keys: list[int]) -> None
     local.is_up, local.is_busy = True, instance.is_busy
     local.has_fired_timer = loop.has_fired_timer
     local.is_between_lines = loop.threads.is_between_lines
+    local.default_preemptions = loop.threads.default_preemptions
     local.ends_run = loop.threads.ends_run
     local.is_between_callbacks = loop.stops is not None and loop.stops.has_ended_step
     local.keys = tuple(range(len(keys)))

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any, ClassVar, NamedTuple
 
 from happysim.model.note import Note
+from happysim.model.program_node import NO_PREEMPTIONS, Preemptions
 from happysim.model.raised import Details
 from happysim.programs.loop import Pending
 from happysim.programs.net.connection_numbers import Numbering
@@ -72,6 +73,7 @@ class LocalState:
     tls_ports: frozenset[tuple[str, Port]] = frozenset()
     # See these in `ThreadScheduler`.
     is_between_lines: bool = False
+    default_preemptions: Preemptions = NO_PREEMPTIONS
     ends_run: bool = False
     # Whether the step to it has ended only for properties; see `between_callbacks.py`.
     is_between_callbacks: bool = False

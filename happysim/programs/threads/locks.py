@@ -61,7 +61,6 @@ class Locks:
         self.threads = threads
         # By lock: the number of its owner, and how often that holds it. Free ones are left out.
         self.held = WeakKeyDictionary[Any, tuple[int, int]]()
-        threads.held_locks = self.held
         self._held_by_reference: dict[Any, tuple[int, int]] = vars(self.held)["data"]
         # By queue: its items, and the numbers of the threads that wait for one.
         self.queues = WeakKeyDictionary[Any, tuple[deque[Any], list[int]]]()

@@ -16,7 +16,7 @@ import sys
 import threading
 from builtins import id
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
 from itertools import count
@@ -26,7 +26,14 @@ from typing import Any
 
 from happysim.content.plain_text import count_of
 from happysim.model.note import FEWER_ORDERS, assumption, sampled
-from happysim.model.program_form import AFTER_RACES, EVERY_LINE, INSIDE_LINES, PREEMPTIONS, Untried
+from happysim.model.program_form import (
+    EVERY_LINE,
+    INSIDE_LINES,
+    PREEMPTIONS,
+    TWO_PREEMPTIONS,
+    Untried,
+)
+from happysim.model.program_node import NO_PREEMPTIONS, Preemptions
 from happysim.model.uncaught import Fate
 from happysim.programs.config import seconds
 from happysim.programs.errors import ProgramError, StartAgain, is_assertion
@@ -65,7 +72,8 @@ from happysim.programs.threads.traced_code import (
 from happysim.programs.threads.tracers import start_tracer
 from happysim.sandbox.cpython import awaits_next, local_values
 from happysim.sandbox.intercept import here, sandboxed
-from happysim.sandbox.rejecting_sandbox import is_free
+from happysim.sandbox.ownership import Owner, package_of
+from happysim.sandbox.rejecting_sandbox import LOGGING_PACKAGES, is_free
 
 # The two options of the choice whether a thread is preempted before a line. Traces save them.
 NEXT_LINE, PREEMPTED = "next line", "preempted"
@@ -80,6 +88,10 @@ _SPINNING_AFTER = 10_000
 _LATE_ROUNDS = sampled(
     f"a thread was preempted only in the first {_POLLING_AFTER} rounds of a loop; "
     f"{PREEMPTIONS}=1 tries all",
+    detail=FEWER_ORDERS,
+)
+_INSIDE_LOGGING = sampled(
+    "no thread was preempted in your code that logging calls, such as a handler or a filter",
     detail=FEWER_ORDERS,
 )
 _ONLY_BETWEEN_LINES = assumption(
@@ -130,8 +142,6 @@ class ThreadScheduler:
         # The same for all other exceptions.
         self.unread: list[Any] = []
         self.races = JobRaces()
-        # See `Locks.held`, which sets it.
-        self.held_locks: Mapping[Any, tuple[int, int]] = {}
         # How many preemptions between lines were used, and how many default thread names were made.
         self.preemptions = self.named = 0
         self.hashes = count(1)
@@ -172,15 +182,23 @@ class ThreadScheduler:
     @property
     def ends_run(self) -> bool:
         """True if a thread has stopped only so that properties see its line."""
-        options = self.loop.config.finer_options
-        is_second = AFTER_RACES in options and self.preemptions > 1
-        return self.is_between_lines and (is_second or EVERY_LINE in options)
+        return self.is_between_lines and EVERY_LINE in self.loop.config.finer_options
 
     @property
-    def _is_after_race(self) -> bool:
-        """True if properties are to see each further line, because a thread was preempted."""
-        is_asked = self._is_by_default and AFTER_RACES in self.loop.config.finer_options
-        return is_asked and self.preemptions > 0
+    def default_preemptions(self) -> Preemptions:
+        """The preemptions so far, unless a user has asked for them."""
+        if not (self._is_by_default and self.preemptions):
+            return NO_PREEMPTIONS
+        paused = [thread for thread in self.all if thread.traced is not None]
+        return Preemptions(self.preemptions, sum(thread.why is _TURN for thread in paused))
+
+    @property
+    def _shows_each_line(self) -> bool:
+        """True if properties are to see each line, even if nothing else could run there."""
+        if not self._is_by_default:
+            return False
+        options = self.loop.config.finer_options
+        return EVERY_LINE in options or (TWO_PREEMPTIONS in options and self.preemptions > 0)
 
     def of(self, face: threading.Thread) -> ProgramThread | None:
         """Return the live `ProgramThread` whose `threading.Thread` object is `face`, or None."""
@@ -650,37 +668,21 @@ class ThreadScheduler:
             return False
         return not any(is_free(each) and not is_container_method(each) for each in callers())
 
+    def _note_hook_of_logging(self, frame: FrameType) -> None:
+        """Record a gap if logging, which holds real locks, has called the user's `frame`."""
+        config = self.loop.config
+        if self.loop.is_over or config.ownership.of_frame(frame) is not Owner.USER:
+            return
+        if self._is_worth_a_stop() and any(package_of(f) in LOGGING_PACKAGES for f in callers()):
+            config.notes.gaps.add(_INSIDE_LOGGING)
+
     def _is_worth_a_stop(self) -> bool:
         """Return whether another thread, or a search of `finer_states.py`, can use a pause."""
-        loop = self.loop
-        if self._is_after_race:
-            return loop.scheduler is not UNSCHEDULED and not loop.aborted_by
-        if not (self._is_by_default and EVERY_LINE in loop.config.finer_options):
-            return self._has_other_work()
-        # It asks what one thread does alone. A thread that sleeps with a lock is at work too,
-        # unless the running one has a lock for its own data.
-        holders = self._lock_holders()
-        has_sleeper = any(thread.timer and thread.is_ready is _never for thread in holders)
-        has_rival = has_sleeper and self.current not in holders
-        return loop.scheduler is not UNSCHEDULED and not (loop.aborted_by or has_rival)
-
-    def _lock_holders(self) -> list[ProgramThread]:
-        owners = {number for number, _ in self.held_locks.values()}
-        return [thread for thread in self.all if thread.number in owners]
-
-    def _is_half_made(self) -> bool:
-        """Return whether a second preemption would show an update that a lock protects.
-
-        Only a race may have led to it, so no earlier search has shown it. But if the thread that
-        was preempted first has a lock too, these may be two locks for the same data.
-        """
-        holders = self._lock_holders()
-        return self.current in holders and all(thread.traced is None for thread in holders)
+        if self._shows_each_line:
+            return self.loop.scheduler is not UNSCHEDULED and not self.loop.aborted_by
+        return self._has_other_work()
 
     def _chooses_preemption(self) -> bool:
-        is_second = self._is_by_default and self.preemptions > 0
-        if is_second and not self._is_after_race and self._is_half_made():
-            return False
         if self.loop.scheduler.choose((NEXT_LINE, PREEMPTED)) == NEXT_LINE:
             return False
         self.preemptions += 1
@@ -693,6 +695,7 @@ class ThreadScheduler:
         time passes after many rounds.
         """
         if not self._may_preempt():
+            self._note_hook_of_logging(frame)
             return None
         line = id(frame.f_code), frame.f_lineno
         self._lines[line] += 1

@@ -30,7 +30,7 @@ from happysim.spec.finer_scenario import finer_options_in, with_finer_steps
 from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.missing_proof import MissingProof, Remedy
 from happysim.spec.policy import announcer_of, capabilities
-from happysim.spec.property import Property, Sort
+from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import OwnNote, Report
 from happysim.spec.scenario import Bounds, Turn
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
@@ -163,6 +163,8 @@ class FinerSearch:
             second = self.report(search, progress)
             endless = endless_run(second, self._own_bounds, search)
         except HappysimError as error:
+            if isinstance(error, PropertyError) and TWO_PREEMPTIONS in self._options:
+                raise  # It may have read a half-made update; see `finer_states.py`.
             return self._with_doubt(str(error).partition("\n")[0])
         if second.worlds and not finer_options_in(self._scenario.tables):
             if not self._has_proof:

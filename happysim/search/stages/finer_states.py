@@ -13,7 +13,6 @@ from typing import NamedTuple
 
 from happysim.model.note import info
 from happysim.model.program_form import (
-    AFTER_RACES,
     BETWEEN_CALLBACKS,
     EVERY_LINE,
     TWO_PREEMPTIONS,
@@ -30,6 +29,7 @@ from happysim.search.stages.finer_search import (
     needs_all_runs,
     without_search,
 )
+from happysim.search.stages.half_made_updates import ends_in_half_made_update
 from happysim.search.vacuity.sources import attributes_read_by, is_users
 from happysim.search.verdict_run import run_of
 from happysim.spec.finer_scenario import finer_options, is_between_callbacks
@@ -126,43 +126,33 @@ class _Searches(NamedTuple):
         """Return `report` after a search in which two threads may be preempted at once.
 
         Many invariants are false halfway through one thread's update, as a sum is during a transfer
-        under a lock. So this is only for the `properties` that hold at each line of the runs
-        without a preemption, and the others pass as samples. The second preemption only stops a
-        thread for the invariant, so a proof names one. That proof also needs each line after the
-        first preemption, where a violation may again be only such an update.
+        under a lock, and those pass as samples. A quick search of each line of the runs without a
+        preemption finds most of them. The second preemption only stops a thread for the invariant,
+        so a proof names one.
         """
         bounds = self.limits.bounds
         if not properties or report.stopped is not None or is_final(report, bounds):
             return without_search(report, properties, [TWO_PREEMPTIONS], bounds)
-        report, unbroken = self._halfway(report, properties, [EVERY_LINE])
-        if not unbroken:
-            return report
-        together = self._search(report, unbroken, [*self.steps, TWO_PREEMPTIONS])
-        report = together.joined_report(self.search, self.progress)
-        proved = [prop for prop in unbroken if report[prop].holds]
-        if proved:  # That search has stopped no thread that had a lock, or no rival.
-            report, _ = self._halfway(report, proved, [TWO_PREEMPTIONS, AFTER_RACES])
-        return report.with_notes((prop, _IS_PREEMPTED) for prop in unbroken if report[prop].broken)
+        try:
+            after, unbroken = self._alone(report, properties)
+            return self._together(after, unbroken) if unbroken else after
+        except PropertyError:  # One of them cannot even read a state that is half made.
+            if len(properties) == 1:
+                return as_samples(report, properties, _FALSE_HALFWAY, bounds)
+        for prop in properties:
+            report = self.between_lines(report, [prop])
+        return report
 
-    def _halfway(
-        self, report: Report, properties: Sequence[Property], options: Sequence[str]
+    def _alone(
+        self, report: Report, properties: Sequence[Property]
     ) -> tuple[Report, list[Property]]:
-        """Search the half-made states of `options`, in which a violation only makes a sample.
+        """Search each line of the runs without a preemption, where a violation makes a sample.
 
         Return `report` after that, and the `properties` that were not violated, if it has ended.
         """
         bounds = self.limits.bounds
-        finer = self._search(report, properties, [*self.steps, *options])
-        try:
-            lines = finer.report(self.search, self.progress)
-        except PropertyError:  # One of them cannot even read a state that is half made.
-            if len(properties) == 1:
-                return as_samples(report, properties, _FALSE_HALFWAY, bounds), []
-            readable = []
-            for prop in properties:
-                report, kept = self._halfway(report, [prop], options)
-                readable += kept
-            return report, readable
+        finer = self._search(report, properties, [*self.steps, EVERY_LINE])
+        lines = finer.report(self.search, self.progress)
         report = finer.with_counts(lines)
         unbroken = [prop for prop, copy in finer.copies.items() if not lines[copy].broken]
         others = [prop for prop in properties if prop not in unbroken]
@@ -171,6 +161,17 @@ class _Searches(NamedTuple):
             return without_search(report, unbroken, [TWO_PREEMPTIONS], bounds), []
         unproved = [prop for prop in unbroken if not lines[finer.copies[prop]].holds]
         return without_search(report, unproved, [TWO_PREEMPTIONS], bounds), unbroken
+
+    def _together(self, report: Report, properties: Sequence[Property]) -> Report:
+        """Return `report` after a search of the runs with two preemptions."""
+        finer = self._search(report, properties, [*self.steps, TWO_PREEMPTIONS])
+        joined = finer.joined_report(self.search, self.progress)
+        halfway = [prop for prop in properties if ends_in_half_made_update(joined[prop])]
+        earlier = {prop: report[prop] for prop in halfway}
+        joined = replace(joined, verdicts={**joined.verdicts, **earlier})
+        joined = as_samples(joined, halfway, _FALSE_HALFWAY, self.limits.bounds)
+        found = [prop for prop in properties if joined[prop].broken]
+        return joined.with_notes((prop, _IS_PREEMPTED) for prop in found)
 
     def _search(
         self, report: Report, properties: Sequence[Property], options: Sequence[str]

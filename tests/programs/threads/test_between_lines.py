@@ -1,6 +1,7 @@
 """An invariant sees two threads between their lines, unless one thread alone can violate it."""
 
 import contextlib
+import logging
 import queue
 import threading
 import time
@@ -168,11 +169,11 @@ def one_forgets_the_lock():
     thread.join()
 
 
-def test_a_thread_that_enters_while_the_holder_sleeps_is_found():
-    assert check(invariant(is_exclusive, one_forgets_the_lock)).broken
+def test_a_thread_that_enters_while_the_holder_sleeps_is_no_proof():
+    assert not check(invariant(is_exclusive, one_forgets_the_lock)).holds
 
 
-def transfers_beside_a_sleeper():
+def transfers_beside_a_sleeper(make_lock):
     other_lock = threading.Lock()
 
     def sleep():
@@ -181,10 +182,80 @@ def transfers_beside_a_sleeper():
 
     threading.Thread(target=sleep).start()
     time.sleep(0.5)
-    transfer(LOCK)
+    transfer(make_lock())
 
 
-def test_a_thread_that_sleeps_with_another_lock_accuses_nobody():
-    verdict = check(invariant(is_conserved, transfers_beside_a_sleeper))
+@pytest.mark.parametrize("make_lock", [threading.Lock, threading.Semaphore, contextlib.nullcontext])
+def test_a_thread_that_sleeps_with_another_lock_accuses_nobody(make_lock):
+    verdict = check(invariant(is_conserved, transfers_beside_a_sleeper, make_lock))
     assert verdict.is_sampled
     assert "halfway" in verdict.reason
+
+
+FLUSHING = threading.Lock()
+
+
+def transfers_if_a_lock_is_taken(lock):
+    if FLUSHING.acquire(blocking=False):
+        counts["flushed"] = 1
+        FLUSHING.release()
+    else:
+        transfer(lock)
+
+
+def transfers_if_a_flag_is_set(lock):
+    if counts.get("busy"):
+        transfer(lock)
+        return
+    with FLUSHING:
+        counts["busy"] = 1
+        counts["busy"] = 0
+
+
+def moves_a_key_after_a_race(lock):
+    counts["token"] = 1
+    if counts.pop("token", None) is None:
+        moves_a_key(lock)
+
+
+@pytest.mark.parametrize("is_locked", [True, False])
+@pytest.mark.parametrize(
+    "work", [transfers_if_a_lock_is_taken, transfers_if_a_flag_is_set, moves_a_key_after_a_race]
+)
+def test_an_update_that_only_contention_reaches_accuses_nobody(work, is_locked):
+    verdict = check(invariant(is_conserved, twice, work, is_locked))
+    assert verdict.is_sampled
+    assert "halfway" in verdict.reason
+    assert not any(note.is_doubt for note in verdict.notes)
+
+
+def exports_after_a_race(lock):
+    counts["running"] += 1
+    if counts["running"] == 2:
+        counts["a"] = 0
+    counts["running"] -= 1
+
+
+def test_a_violation_that_outlasts_the_preemptions_is_found():
+    assert check(invariant(is_conserved, twice, exports_after_a_race, False)).broken
+
+
+class Transferring(logging.Handler):
+    def emit(self, record):
+        transfer(contextlib.nullcontext())
+
+
+def logs(make_handler):
+    logger = logging.Logger("audit")
+    logger.addHandler(make_handler())
+    twice(lambda _: logger.error("moved"), False)
+
+
+def test_the_users_code_inside_logging_is_no_proof():
+    verdict = check(invariant(is_conserved, logs, Transferring))
+    assert verdict.is_sampled
+    assert "logging" in verdict.reason
+
+
+def test_logging_alone_is_proved():
+    assert check(invariant(is_conserved, logs, logging.NullHandler)).holds
