@@ -44,7 +44,7 @@ from happysim.sandbox.intercept import (
     is_exempt,
     watch,
 )
-from happysim.sandbox.other_tools import namespace_of
+from happysim.sandbox.other_tools import is_mock, namespace_of
 from happysim.sandbox.patching import ABSENT, CALLS, CLOCKS, ORIGINALS, PATCHES, REPLACED, Patch
 from happysim.sandbox.set_reads import SET_METHODS, intercepted_method, is_set_reader, real_method
 
@@ -171,11 +171,7 @@ def _mocked(name: str, value: Any) -> Any:
     """Return the interceptor for the global `name`, if its `value` may be a mock that will end."""
     is_fake = type(value) is FunctionType and value.__name__ != name
     patch = DEFINITIONS.get(_NAMES[name])
-    return patch and (is_fake or _is_mock(value)) and INTERCEPTORS.get(id(patch.real))
-
-
-def _is_mock(value: Any) -> bool:
-    return any(each.__name__ == "NonCallableMock" for each in type(value).__mro__)
+    return patch and (is_fake or is_mock(type(value))) and INTERCEPTORS.get(id(patch.real))
 
 
 def _is_home(module: str, name: str, ours: Any) -> bool:
@@ -210,7 +206,7 @@ def rebind_from(root: Any) -> None:
 
 def _rebind_in_fake(fake: Any) -> None:
     """Patch the real function that a test's `fake` calls, as `Mock(wraps=time.time)` does."""
-    if _is_mock(fake):
+    if is_mock(type(fake)):
         _rebind_keys(vars(fake), ["_mock_wraps", "_mock_side_effect"])
     elif type(fake) is FunctionType and not is_exempt(fake.__globals__.get("__name__")):
         list(_rebind_in_function(fake))

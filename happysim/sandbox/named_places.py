@@ -325,8 +325,7 @@ def _held_by(function: FunctionType, found: Places) -> list[Any]:
         values.append(look())
         found[Place(outer or module, name, f"`{name}` in the closure of {where}")] = look
     if vars(function).keys() - _OUR_ATTRIBUTES:
-        place = place_in(function, "__dict__", f"the attributes of {where}")
-        found[place] = partial(vars, function)
+        found[place_of_attributes(function)] = partial(vars, function)
     defaults = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
     if any(type(each) not in ATOMS for each in defaults):
         place = place_in(function, "__defaults__", f"a default argument of {where}")

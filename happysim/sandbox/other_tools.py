@@ -1,4 +1,4 @@
-"""What happysim must know about freezegun, time-machine and pyfakefs, without importing them."""
+"""What happysim must know about mocks, freezegun, time-machine and pyfakefs, without imports."""
 
 from __future__ import annotations
 
@@ -22,12 +22,19 @@ ENTRIES = {
         "Patcher.stop_patching",
     ),
 }
+# The base class of all mocks.
+MOCK = "NonCallableMock"
 _Swap = tuple[dict[str, Any], str, Any]
 
 
 def namespace_of(module: ModuleType) -> dict[str, Any]:
     """Return the globals of `module`, without loading it if it is lazy."""
     return object.__getattribute__(module, "__dict__")  # type: ignore[no-any-return]
+
+
+def is_mock(kind: type) -> bool:
+    """Return whether `kind` is the class of a mock, of `unittest.mock` or of its backport."""
+    return any(base.__name__ == MOCK for base in kind.__mro__)
 
 
 def freezes() -> int:

@@ -21,9 +21,9 @@ from happysim.sandbox.cached_results import CACHED
 from happysim.sandbox.cpython import ATOMS, FROZEN_DICT, attributes_of, base_in_c, slots_of
 from happysim.sandbox.library_places import MemberNames
 from happysim.sandbox.named_places import AttributeNames
-from happysim.sandbox.ownership import Owner, Ownership
+from happysim.sandbox.ownership import Ownership
 from happysim.sandbox.place_names import Place
-from happysim.sandbox.rejecting_sandbox import is_free_module
+from happysim.sandbox.recorders import has_settings, is_ignored, objects_behind, settings_of
 from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_attributes, saved_contents
 from happysim.sandbox.value_summaries import (
     CODE,
@@ -34,14 +34,6 @@ from happysim.sandbox.value_summaries import (
     summary_of,
 )
 
-# The objects of these packages only record what happens, or they hold a whole session.
-# The table of `copy` holds one of our patches.
-_RECORDERS = frozenset(
-    {"opentelemetry", "prometheus_client", "rich", "tqdm"}
-    | {"unittest", "_pytest", "pluggy", "hypothesis"}
-    | {"threading", "concurrent", "asyncio", "multiprocessing", "os", "typing", "copy"}
-)
-_CONTEXTS_OF_LOGS = ("structlog.contextvars", "structlog.threadlocal")
 # A version with more objects is incomplete, so it cannot be put back.
 _OBJECTS_MAX = 5 * PARTS_MAX
 # The newest protocol under which buffers give their data as plain bytes.
@@ -165,7 +157,7 @@ class Version:
         kind = type(value)
         if kind in CODE or issubclass(kind, type):
             return True
-        if issubclass(kind, _WEAK_DICTS):  # Their module is ignored.
+        if issubclass(kind, _WEAK_DICTS) or has_settings(value):  # Their modules are ignored.
             return False
         return state_reader_of(value) is None and is_ignored(kind.__module__, self._ownership)
 
@@ -175,23 +167,18 @@ class Version:
         if kind is CACHED:
             self.caches.append((place, value))
             return []
+        if has_settings(value):
+            self._add_part(place, lambda: [summary_of(settings_of(value), self._ownership)], None)
+            return objects_behind(value)
         if kind in (io.StringIO, io.BytesIO) and not value.closed:
             restore = partial(value.__setstate__, value.__getstate__())
             self._add_part(place, partial(_contents_of_file, value), restore, is_copied=True)
             return []
-        # A `Queue` has all of its state in its attributes.
-        if not issubclass(kind, queue.Queue) and (read_state := state_reader_of(value)):
+        if read_state := _reader_of_unrestorable(value):
             self._add_part(place, lambda: [summary_of(read_state(), self._ownership)], None)
             return []
         if issubclass(kind, threading.local):  # It has a dict for each thread.
             return [threading.local.__getattribute__(value, "__dict__")]
-        has_data = hasattr(kind, "getstate") or hasattr(kind, "tobytes")
-        if has_data or is_iterator(kind) or kind is ContextVar:
-            self._add_part(place, lambda: [summary_of(value, self._ownership)], None)
-            return []
-        if _is_hash(kind):
-            self._add_part(place, lambda: [_digest_of(value)], None)
-            return []
         if issubclass(kind, _WEAK_DICTS):
             entries = dict(value.items())
             restore = partial(_restore_entries, value, entries)
@@ -271,16 +258,16 @@ class Version:
         return [part.contents if part.is_copied else _marks(part.contents) for part in parts]
 
 
-def is_outside_runs(module: object) -> bool:
-    """Return whether `module` is exempt from the sandbox, and holds no values for its callers."""
-    return is_free_module(module) and module not in _CONTEXTS_OF_LOGS
-
-
-def is_ignored(module: object, ownership: Ownership) -> bool:
-    """Return whether no result depends on the objects of `module`, such as loggers and metrics."""
-    if is_outside_runs(module) or str(module).partition(".")[0] in _RECORDERS:
-        return True
-    return ownership.of_module(module) is Owner.ENGINE
+def _reader_of_unrestorable(value: Any) -> Look | None:
+    """Return a function that reads the state of `value`, if that cannot be put back."""
+    kind = type(value)
+    # A `Queue` has all of its state in its attributes.
+    if not issubclass(kind, queue.Queue) and (read_state := state_reader_of(value)):
+        return read_state
+    has_data = hasattr(kind, "getstate") or hasattr(kind, "tobytes")
+    if has_data or is_iterator(kind) or kind is ContextVar:
+        return lambda: value
+    return partial(_digest_of, value) if _is_hash(kind) else None
 
 
 def _may_change_in_c(kind: type) -> bool:

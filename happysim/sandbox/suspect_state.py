@@ -218,7 +218,10 @@ class SuspectState:
                     return False
                 if len(self._variables) > variables:  # The versions so far lack the new ones.
                     return False
-                if not (are_all_tried and version.changed()):
+                changed = version.changed()
+                if any(part.restore is None for part in changed):
+                    return False
+                if not (are_all_tried and changed):
                     continue
                 difference = self._first.difference()
                 if difference is None:

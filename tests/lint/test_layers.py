@@ -115,7 +115,7 @@ ORDERS = {
         "cap early_bindings",
         "watchdog",
         "logged_imports outside_reads rejecting_sandbox virtual_system",
-        "value_summaries",
+        "recorders value_summaries",
         "cached_results",
         "library_places",
         "named_places tripwire",

@@ -3,10 +3,13 @@
 import base64
 import contextvars
 import copy
+import itertools
 import json
+import logging
 import mimetypes
 import re
 from mimetypes import add_type, guess_type
+from unittest.mock import MagicMock, Mock
 from urllib.parse import urlparse
 
 import numpy as np
@@ -20,6 +23,9 @@ from google.protobuf import json_format, struct_pb2
 from tests.sandbox.test_suspect_state import check_with, is_caught
 
 BRIEF_STEP = 33
+LOG = logging.getLogger(__name__)
+FLAGS = Mock()
+FLAGS.beta.is_set = False
 SETTINGS = {
     "numpy's precision": (
         lambda is_set: np.set_printoptions(precision=2 if is_set else 8),
@@ -33,6 +39,18 @@ SETTINGS = {
         lambda is_set: structlog.contextvars.bind_contextvars(is_set=is_set),
         lambda: structlog.contextvars.get_contextvars().get("is_set"),
     ),
+    "structlog's configuration": (
+        lambda is_set: structlog.configure(cache_logger_on_first_use=is_set),
+        lambda: structlog.get_config()["cache_logger_on_first_use"],
+    ),
+    "a logger's level": (
+        lambda is_set: LOG.setLevel(logging.DEBUG if is_set else logging.NOTSET),
+        lambda: LOG.level == logging.DEBUG,
+    ),
+    "a mock's attribute": (
+        lambda is_set: setattr(FLAGS.beta, "is_set", is_set),
+        lambda: FLAGS.beta.is_set,
+    ),
 }
 
 
@@ -41,6 +59,24 @@ def test_a_brief_setting_leaves_no_proof(name):
     change, is_set = SETTINGS[name]
     design = (lambda step: change(step == BRIEF_STEP)), (lambda: not is_set())
     assert contextvars.copy_context().run(is_caught, *design, steps=40)
+
+
+def test_a_mock_that_fails_a_later_call_leaves_no_proof():
+    service = Mock()
+    service.ping.side_effect = itertools.chain([True] * 50, itertools.repeat(False))
+    assert is_caught(lambda step: None, lambda: service.ping("a"))
+
+
+def test_a_mock_that_only_answers_and_records_keeps_the_proof():
+    service = MagicMock(region="north")
+    service.ping.return_value = True
+    service.square.side_effect = lambda number: number**2
+
+    def write(step):
+        with service, service.audit.open(service.region) as file:
+            file.write(service.square(step))
+
+    assert check_with(write, lambda: service.ping("a"), steps=20).holds
 
 
 def test_repeated_calls_leave_no_variable_in_the_context():

@@ -1190,3 +1190,15 @@ def test_a_property_may_set_up_a_library_once(library):
         return True
 
     assert check(always(phases)(sets_up)).holds
+
+
+def test_an_iterator_that_a_step_has_put_into_a_library_leaves_no_proof(library):
+    squares = library.Squares()
+
+    def write(step):
+        squares.known.setdefault("answers", iter([True] * 40))
+
+    def read():
+        return next(squares.known.get("answers", iter([True])), False)
+
+    assert is_caught(write, read, steps=1)

@@ -16,6 +16,7 @@ from weakref import WeakSet
 
 from happysim.programs.library import library_of
 from happysim.sandbox.cpython import dict_of, is_in_c
+from happysim.sandbox.other_tools import is_mock
 from happysim.sandbox.ownership import Owner, Ownership, package_of
 
 # Like the tools among the libraries, these are not part of any program.
@@ -108,7 +109,7 @@ def is_mock_class(kind: type) -> bool:
     """Return whether `kind` is the subclass that `unittest.mock` creates for a single mock."""
     bases = kind.__bases__
     is_copy = bool(bases) and bases[-1].__name__ == kind.__name__
-    return is_copy and any(each.__name__ == "NonCallableMock" for each in kind.__mro__)
+    return is_copy and is_mock(kind)
 
 
 def _is_user_module(module: Any, ownership: Ownership) -> bool:

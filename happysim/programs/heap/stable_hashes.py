@@ -19,6 +19,7 @@ from weakref import WeakKeyDictionary, ref
 from happysim.programs.heap.orm import classes_kept_in_sets, schema_walker
 from happysim.sandbox.cpython import is_in_c, set_special_method
 from happysim.sandbox.intercept import here
+from happysim.sandbox.other_tools import MOCK, is_mock
 
 # By the address of an object: its hash, and the reference that removes the entry.
 _HASHES: dict[int, tuple[int, ref[Any]]] = {}
@@ -28,7 +29,6 @@ _COUNTS: WeakKeyDictionary[Any, Counter[str]] = WeakKeyDictionary()
 _NAMES: set[tuple[str, str]] = set()
 # This many ORM rows share a hash, so that it does not reveal which of two sessions loaded first.
 _ALIKE = 128
-_MOCK = "NonCallableMock"
 _BY_IDENTITY = vars(object)["__hash__"]
 _IS_HASHABLE = vars(Hashable)["__subclasshook__"].__func__
 _build_class = builtins.__build_class__
@@ -137,16 +137,11 @@ def stays_unstable(kind: Any) -> bool:
 
 def unstable_among(kinds: set[type]) -> list[type]:
     """Return the classes to stabilize, so that a set of objects of `kinds` has one order."""
-    mocks = {each for kind in kinds for each in kind.__mro__ if each.__name__ == _MOCK}
+    mocks = {each for kind in kinds for each in kind.__mro__ if each.__name__ == MOCK}
     unstable = {
         each for each in kinds if each in _IN_C or (is_unstable(each) and not is_mock(each))
     }
     return [each for each in unstable | mocks if _name(each) not in _NAMES]
-
-
-def is_mock(kind: type) -> bool:
-    """Return whether `kind` is the class of a mock."""
-    return any(each.__name__ == _MOCK for each in kind.__mro__)
 
 
 def _is_new(value: Any, known: Container[int]) -> bool:
@@ -175,7 +170,7 @@ def stabilize(kinds: list[type]) -> None:
         else:
             replace_identity_hash(kind, _stable_hash)
         _NAMES.add(_name(kind))
-        if kind.__name__ == _MOCK:  # A `MagicMock` takes its hash from this table.
+        if kind.__name__ == MOCK:  # A `MagicMock` takes its hash from this table.
             sys.modules[kind.__module__]._calculate_return_value["__hash__"] = _stable_hash
         if "<locals>" in kind.__qualname__:  # Each run may define it again.
             vars(builtins)["__build_class__"] = _build_stable_class
