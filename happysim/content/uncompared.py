@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Collection, Iterator, Mapping, Set
-from typing import Any
+from functools import lru_cache
+from typing import Any, NamedTuple
 
 from happysim.content.json_form import frozen_form
 from happysim.content.standard_values import standard_name
@@ -18,8 +19,10 @@ _UNSET = object()
 
 def first_uncompared(one: Any, other: Any, allows: Collection[str]) -> str:
     """Return a part in which the equal values differ, and that `allows` does not accept; or ""."""
-    parts = uncompared_parts(one, other)
-    return next((part for part in parts if waiver_for_part(part) not in allows), "")
+    for part in uncompared_parts(one, other):
+        if waiver_for_part(part) not in allows:
+            return part
+    return ""
 
 
 def waiver_for_part(part: str) -> str:
@@ -67,27 +70,53 @@ def _has_same_content(one: Any, other: Any) -> bool:
 
 def _parts(one: Any, other: Any) -> Iterator[tuple[str, Any, Any]]:
     """Yield the name of each part of two equal values, and that part of each."""
-    kind = type(one)
-    name = kind.__name__
-    if isinstance(one, Mapping | Set) and isinstance(other, Mapping | Set):
+    mine = _layout_of(type(one))
+    theirs = _layout_of(type(other))
+    name = mine.name
+    if mine.has_keys and theirs.has_keys:
         their_keys = {key: key for key in other}
         # A `Counter` ignores the keys whose count is 0.
         for key in filter(their_keys.__contains__, one):
             yield name, key, their_keys[key]
-            if isinstance(one, Mapping) and isinstance(other, Mapping):
+            if mine.has_values and theirs.has_values:
                 yield name, one[key], other[key]
-    elif isinstance(one, tuple | list | deque) and isinstance(other, tuple | list | deque):
-        fields = getattr(kind, "_fields", ())
-        for index, (mine, theirs) in enumerate(zip(one, other, strict=False)):
-            yield f"{name}.{fields[index]}" if fields else name, mine, theirs
-    elif not standard_name(kind):  # The `==` of a `Decimal` ignores only the representation.
-        for field in dict.fromkeys([*_attributes(one), *_attributes(other)]):
-            yield f"{name}.{field}", getattr(one, field, _UNSET), getattr(other, field, _UNSET)
+    elif mine.is_sequence and theirs.is_sequence:
+        fields = mine.tuple_fields
+        for index, (my_part, their_part) in enumerate(zip(one, other, strict=False)):
+            yield f"{name}.{fields[index]}" if fields else name, my_part, their_part
+    elif not mine.is_standard:  # The `==` of a `Decimal` ignores only the representation.
+        names = {*getattr(one, "__dict__", ()), *getattr(other, "__dict__", ())}
+        for field in names.union(mine.slots, theirs.slots):
+            my_part = getattr(one, field, _UNSET)
+            their_part = getattr(other, field, _UNSET)
+            if my_part is not their_part and not field.startswith("__"):
+                yield f"{name}.{field}", my_part, their_part
 
 
-def _attributes(value: Any) -> list[str]:
-    names = [*getattr(value, "__dict__", ())]
-    for base in type(value).__mro__:
-        slots = vars(base).get("__slots__", ())
-        names += [slots] if isinstance(slots, str) else slots
-    return [name for name in names if not name.startswith("__")]
+class _Layout(NamedTuple):
+    """Where the objects of the class `name` keep their parts."""
+
+    name: str
+    has_keys: bool
+    has_values: bool
+    is_sequence: bool
+    tuple_fields: tuple[str, ...]
+    is_standard: bool
+    slots: tuple[str, ...]
+
+
+@lru_cache(maxsize=1024)
+def _layout_of(kind: type) -> _Layout:
+    slots: list[str] = []
+    for base in kind.__mro__:
+        own = vars(base).get("__slots__", ())
+        slots += [own] if isinstance(own, str) else own
+    return _Layout(
+        name=kind.__name__,
+        has_keys=issubclass(kind, Mapping | Set),
+        has_values=issubclass(kind, Mapping),
+        is_sequence=issubclass(kind, tuple | list | deque),
+        tuple_fields=getattr(kind, "_fields", ()),
+        is_standard=bool(standard_name(kind)),
+        slots=tuple(name for name in slots if not name.startswith("__")),
+    )

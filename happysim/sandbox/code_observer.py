@@ -170,10 +170,13 @@ def _start_monitoring() -> bool:
 
 
 def _on_start(code: CodeType, offset: int) -> Any:
+    observer = _HERE.observer
+    if observer is not None and _address(code) in observer._reported:  # Nearly all calls end here.
+        return None
     if owner_of_file(code.co_filename) in _NOT_REPORTED:
         return _MONITORING.DISABLE
-    if _HERE.observer is not None:
-        _HERE.observer._on_call(sys._getframe(1), "call", None)
+    if observer is not None:
+        observer._on_call(sys._getframe(1), "call", None)
     return None
 
 

@@ -79,6 +79,14 @@ def variables_of_library(frame: FrameType, ownership: Ownership) -> Places:
         values = [space[name] for name in sorted(names & space.keys())]
         spaces += [namespace_of(value) for value in values if issubclass(type(value), ModuleType)]
         holders += values
+    return found | _attributes_of(holders, names, assigned, ownership)
+
+
+def _attributes_of(
+    holders: list[Any], names: set[str], assigned: set[str], ownership: Ownership
+) -> Places:
+    """Return the attributes that code with `names` may use, of the code among `holders`."""
+    found: Places = {}
     if assigned or "setattr" in names:
         for function in (holder for holder in holders if type(holder) is FunctionType):
             found[place_of_attributes(function)] = Attribute(function, "__dict__")
