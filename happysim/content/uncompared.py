@@ -70,8 +70,8 @@ def _has_same_content(one: Any, other: Any) -> bool:
 
 def _parts(one: Any, other: Any) -> Iterator[tuple[str, Any, Any]]:
     """Yield the name of each part of two equal values, and that part of each."""
-    mine = _layout_of(type(one))
-    theirs = _layout_of(type(other))
+    mine = _layout_of(one.__class__)  # A proxy gives that of its target.
+    theirs = _layout_of(other.__class__)
     name = mine.name
     if mine.has_keys and theirs.has_keys:
         their_keys = {key: key for key in other}
@@ -118,5 +118,5 @@ def _layout_of(kind: type) -> _Layout:
         is_sequence=issubclass(kind, tuple | list | deque),
         tuple_fields=getattr(kind, "_fields", ()),
         is_standard=bool(standard_name(kind)),
-        slots=tuple(name for name in slots if not name.startswith("__")),
+        slots=tuple(slots),
     )

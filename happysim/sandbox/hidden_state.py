@@ -7,6 +7,7 @@ which a handler is seen to call it.
 
 from __future__ import annotations
 
+import logging
 from builtins import id  # A check for determinism replaces the builtin.
 from collections import deque
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
@@ -29,7 +30,7 @@ from happysim.sandbox.named_places import (
 )
 from happysim.sandbox.ownership import Owner, Ownership, package_of
 from happysim.sandbox.place_names import ONE_PLACE, Place, is_named_by, shortest_name
-from happysim.sandbox.recorders import is_ignored, is_outside_runs
+from happysim.sandbox.recorders import LOG_LEVELS, is_ignored, is_outside_runs
 from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_contents
 from happysim.sandbox.stacks import function_of
 from happysim.sandbox.suspect_state import SHIPPED, SuspectState
@@ -151,6 +152,9 @@ class HiddenState:
         self._earlier_change: Change | None = None
         walks = {kind: walk_of(kind, ownership) for kind in kinds}
         self._add(walks)
+        if not (is_quick or self._is_allowed(LOG_LEVELS)):  # Any code can get any logger by name.
+            self.library_places.add(LOG_LEVELS)
+            self.suspects.add(LOG_LEVELS, lambda: logging.root)
         self.may_miss_calls = any(walk.has_lookups for walk in walks.values())
 
     def observer_of(self, kind: type) -> CodeObserver:

@@ -32,7 +32,7 @@ from happysim.sandbox.library_places import (
     special_attributes,
     variables_of_standard_code,
 )
-from happysim.sandbox.other_tools import namespace_of
+from happysim.sandbox.other_tools import is_mock, namespace_of
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 from happysim.sandbox.place_names import (
     Place,
@@ -324,7 +324,9 @@ def _held_by(function: FunctionType, found: Places) -> list[Any]:
         look = Attribute(cell, "cell_contents")
         values.append(look())
         found[Place(outer or module, name, f"`{name}` in the closure of {where}")] = look
-    if vars(function).keys() - _OUR_ATTRIBUTES:
+    if is_mock(type(vars(function).get("mock"))):  # It records its calls in its attributes.
+        found[place_of_attributes(function)] = Attribute(function, "mock")
+    elif vars(function).keys() - _OUR_ATTRIBUTES:
         found[place_of_attributes(function)] = partial(vars, function)
     defaults = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
     if any(type(each) not in ATOMS for each in defaults):

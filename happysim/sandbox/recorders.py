@@ -3,23 +3,27 @@
 from __future__ import annotations
 
 import logging
+from builtins import id  # A check for determinism replaces the builtin.
 from typing import Any
 
 from happysim.sandbox.other_tools import is_mock
 from happysim.sandbox.ownership import Owner, Ownership
+from happysim.sandbox.place_names import Place
 from happysim.sandbox.rejecting_sandbox import is_free_module
+from happysim.sandbox.value_summaries import is_iterator
 
 # The objects of these packages only record what happens, or they hold a whole session.
+# The table of `copy` holds one of our patches.
 _RECORDERS = frozenset(
     {"opentelemetry", "prometheus_client", "rich", "tqdm"}
     | {"unittest", "_pytest", "pluggy", "hypothesis"}
-    | {"threading", "concurrent", "asyncio", "multiprocessing", "os", "typing"}
+    | {"threading", "concurrent", "asyncio", "multiprocessing", "os", "typing", "copy"}
 )
-# Its table holds one of our patches.
-_PATCHED = "copy"
 _SETTINGS_OF_LOGS = ("structlog._config", "structlog.contextvars", "structlog.threadlocal")
-# How the attributes begin that a mock keeps for itself.
-_OF_MOCKS = ("_mock_", "_spec_", "method_calls")
+# How the attributes begin that a mock keeps for itself, and those that decide how it answers.
+_OF_MOCKS = ("_", "method_calls")
+_ANSWERS = ("side_effect", "return_value", "wraps")
+LOG_LEVELS = Place("logging", "levels", "the levels of loggers")
 
 
 def is_outside_runs(module: object) -> bool:
@@ -31,7 +35,7 @@ def is_ignored(module: object, ownership: Ownership) -> bool:
     """Return whether no result depends on the objects of `module`, except on their settings."""
     if is_outside_runs(module) or str(module).partition(".")[0] in _RECORDERS:
         return True
-    return module == _PATCHED or ownership.of_module(module) is Owner.ENGINE
+    return ownership.of_module(module) is Owner.ENGINE
 
 
 def has_settings(value: object) -> bool:
@@ -39,24 +43,58 @@ def has_settings(value: object) -> bool:
     return issubclass(type(value), logging.Logger) or is_mock(type(value))
 
 
-def settings_of(recorder: Any) -> dict[str, Any]:
-    """Return the attributes that decide how the logger or mock `recorder` answers."""
-    if not is_mock(type(recorder)):
-        return {"level": recorder.level, "disabled": recorder.disabled}
-    attributes = vars(recorder)
-    settings = {"side_effect": attributes.get("_mock_side_effect")}
-    for name, value in attributes.items():
-        # A `MagicMock` creates its special methods when they are first used.
-        if not (name.startswith(_OF_MOCKS) or is_mock(type(value))):
-            settings[name] = value
+def log_levels() -> list[Any]:
+    """Return the level of `logging.disable`, and then the settings of each logger that has any."""
+    settings: list[Any] = [logging.root.manager.disable]
+    for logger in (logging.root, *logging.root.manager.loggerDict.values()):
+        if isinstance(logger, logging.Logger) and (logger.level or logger.disabled):
+            settings.append((logger, logger.level, logger.disabled))
     return settings
 
 
-def objects_behind(recorder: Any) -> list[Any]:
-    """Return the objects that the logger or mock `recorder` can give to its callers."""
-    if not is_mock(type(recorder)):
-        return []
-    attributes = vars(recorder)
-    mocks = [value for value in attributes.values() if is_mock(type(value))]
-    mocks += attributes.get("_mock_children", {}).values()
-    return [*settings_of(recorder).values(), attributes.get("_mock_return_value"), *mocks]
+def restore_log_levels(levels: list[Any]) -> None:
+    """Put back the result of `log_levels`."""
+    defaults = [(logger, logging.NOTSET, False) for logger, _, _ in log_levels()[1:]]
+    for logger, level, is_disabled in (*defaults, *levels[1:]):
+        logger.level = level
+        logger.disabled = is_disabled
+    logging.disable(levels[0])  # It also empties the loggers' caches.
+
+
+def settings_of_mock(root: Any) -> dict[str, Any]:
+    """Return the values that were given to the mock `root` and to those in it, by their paths.
+
+    A mock creates further ones when they are first used, which must change no setting.
+    """
+    settings = {}
+    pending = [("", root)]
+    seen = {id(root)}
+    for path, mock in pending:
+        for name, value in _members_of(mock).items():
+            if is_mock(type(value)) and id(value) not in seen:
+                seen.add(id(value))
+                pending.append((f"{path}.{name}", value))
+            elif _is_given(value, mock, is_special=path.endswith("__")):
+                settings[f"{path}.{name}"] = value
+    return settings
+
+
+def _is_given(value: object, mock: Any, *, is_special: bool) -> bool:
+    """Return whether `value` is not a default of `mock`, which may be a special method."""
+    if is_special:  # A `MagicMock` has a default answer for each.
+        return is_iterator(type(value))
+    return value is not None and type(value).__module__ != type(mock).__module__
+
+
+def _members_of(mock: Any) -> dict[str, Any]:
+    attributes = vars(mock)
+    members = {name: value for name, value in attributes.items() if not name.startswith(_OF_MOCKS)}
+    members |= attributes.get("_mock_children", {})
+    members |= {name: attributes.get(f"_mock_{name}") for name in _ANSWERS}
+    parent = attributes.get("_mock_parent")
+    if is_mock(type(parent)) and vars(parent).get("_mock_wraps") is not None:
+        del members["wraps"]  # It is a part of the object that the parent wraps.
+    # The function that `create_autospec` returns keeps the answers of its mock.
+    if (function := attributes.get("_mock_delegate")) is not None:
+        members |= {name: vars(function).get(name) for name in _ANSWERS}
+    return members

@@ -37,12 +37,12 @@ _ADVICE = {
     "node an id in a field",
     "os.times": "that reads real clocks; use a timer, host.set_timer(name, seconds)",
 }
-LOGGING_PACKAGES = ("logging", "loguru", "structlog")
+LOGGING_PACKAGES = ("logging", "loguru", "structlog", "warnings", "_py_warnings")
 # Packages whose calls do not affect a run: log lines have timestamps, an import runs only once, and
 # debuggers and coverage tools only observe.
 _EXEMPT_PACKAGES = {
     *LOGGING_PACKAGES,
-    *("warnings", "weakref"),
+    "weakref",
     *("importlib", "_frozen_importlib", "_frozen_importlib_external"),
     *("bdb", "pdb", "coverage", "debugpy", "pydevd", "_pydevd_bundle"),
 }
@@ -229,8 +229,8 @@ def is_free(frame: FrameType, is_write: bool = False) -> bool:
     if is_free_module(module := frame.f_globals.get("__name__")):
         if module == "weakref":
             return _may_be_stray(is_write)
-        # A listener is a thread that its user starts and stops.
-        return not frame.f_code.co_qualname.startswith("QueueListener.")
+        # A listener is a thread that its user starts and stops, and `deprecated` only wraps.
+        return not frame.f_code.co_qualname.startswith(("QueueListener.", "deprecated."))
     # The collector calls these at arbitrary points. Hypothesis uses one to time collections.
     for each in gc.callbacks:  # A generator would cost more than all the rest.
         if each is not ON_COLLECTION and getattr(each, "__code__", None) is frame.f_code:

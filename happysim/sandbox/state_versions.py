@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import logging
 import queue
 import sys
 import threading
@@ -21,9 +22,16 @@ from happysim.sandbox.cached_results import CACHED
 from happysim.sandbox.cpython import ATOMS, FROZEN_DICT, attributes_of, base_in_c, slots_of
 from happysim.sandbox.library_places import MemberNames
 from happysim.sandbox.named_places import AttributeNames
+from happysim.sandbox.other_tools import is_mock
 from happysim.sandbox.ownership import Ownership
 from happysim.sandbox.place_names import Place
-from happysim.sandbox.recorders import has_settings, is_ignored, objects_behind, settings_of
+from happysim.sandbox.recorders import (
+    has_settings,
+    is_ignored,
+    log_levels,
+    restore_log_levels,
+    settings_of_mock,
+)
 from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_attributes, saved_contents
 from happysim.sandbox.value_summaries import (
     CODE,
@@ -167,9 +175,11 @@ class Version:
         if kind is CACHED:
             self.caches.append((place, value))
             return []
-        if has_settings(value):
-            self._add_part(place, lambda: [summary_of(settings_of(value), self._ownership)], None)
-            return objects_behind(value)
+        if issubclass(kind, logging.Logger):  # One part has the levels of all.
+            if value is logging.root:
+                restore_levels = partial(restore_log_levels, log_levels())
+                self._add_part(place, log_levels, restore_levels, is_copied=True)
+            return [logging.root]
         if kind in (io.StringIO, io.BytesIO) and not value.closed:
             restore = partial(value.__setstate__, value.__getstate__())
             self._add_part(place, partial(_contents_of_file, value), restore, is_copied=True)
@@ -261,6 +271,8 @@ class Version:
 def _reader_of_unrestorable(value: Any) -> Look | None:
     """Return a function that reads the state of `value`, if that cannot be put back."""
     kind = type(value)
+    if is_mock(kind):
+        return partial(settings_of_mock, value)
     # A `Queue` has all of its state in its attributes.
     if not issubclass(kind, queue.Queue) and (read_state := state_reader_of(value)):
         return read_state

@@ -22,6 +22,7 @@ from happysim.search.constrained_crashes import ConstraintReadsMore, parts_read,
 from happysim.search.convergence.endings import with_continuations
 from happysim.search.engines import ADVERSARY, Subject, engine_for, subject_of
 from happysim.search.exhaustive.search import OBJECTS_PER_COLLECTION
+from happysim.search.half_made_verdicts import without_half_made_updates
 from happysim.search.liveness.dispatch import Job, jobs_for, merged, sharing_time
 from happysim.search.liveness.recovery_runs import with_undecided_recoveries
 from happysim.search.programs.adversarial import adversarial
@@ -171,6 +172,7 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
             if not capabilities(bounds.by).confirms_schedules:
                 _confirm_all(scenario, report)
             report = _with_merges_audited(scenario, with_samples(report, bounds, progress))
+            report = without_half_made_updates(report)
             _validate_all(scenario, report, bounds.by)
             return within_horizon(report)
         except WrongMerge as error:

@@ -9,6 +9,7 @@ from functools import cached_property
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError
 from happysim.model.choice import Choice, Kind
+from happysim.search.half_made_updates import is_half_made, may_see_half_made_updates
 from happysim.spec.judging.errors import collect_or_raise
 from happysim.spec.judging.monitor_snapshot import snapshot_of
 from happysim.spec.judging.quiescence import livelock_in
@@ -51,6 +52,14 @@ class _StateChecker(RunChecker):
     def last(self, world: World) -> str | None:
         # Only the last state is continued, because that is slow, and a deadlock may follow.
         return None if self.prop.scenario.loose else livelock_in(self.prop, world)
+
+
+class _PreemptedChecker(_StateChecker):
+    """Checks an invariant also while threads are preempted, but not in a half-made update."""
+
+    def step(self, before: World, choice: Choice, after: World) -> str | None:
+        wrong = self.first(after)
+        return None if wrong is None or is_half_made(self.prop, before, after) else wrong
 
 
 @dataclass
@@ -142,4 +151,6 @@ def checker_of(prop: Property | None) -> RunChecker:
         return _MonitorChecker(prop)
     if prop.sort is Sort.STEP_ALWAYS:
         return _StepChecker(prop)
+    if may_see_half_made_updates(prop):
+        return _PreemptedChecker(prop)
     return _FinalStateChecker(prop) if prop.sort is Sort.EVENTUALLY else _StateChecker(prop)

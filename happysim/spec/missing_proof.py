@@ -66,7 +66,10 @@ _ADVICE = {
         "ballot, give the property view=by_rank(...) instead"
     ),
     Remedy.LIMIT_RESENDS: "for a proof, let the sender give up after a few attempts",
-    Remedy.EXEMPT_UPDATES: "for a proof, let it hold during an update, as while a lock is held",
+    Remedy.EXEMPT_UPDATES: (
+        "for a proof, let it hold during an update, as while a lock is held; if it must hold even "
+        "then, pass preemptions=1 to program"
+    ),
     Remedy.SHRINK: "for a proof, use fewer nodes, faults or operations",
     Remedy.LIFT_BUDGET: "{prefix}budget=none lets it finish",
     Remedy.MORE_RUNS: "{prefix}for=10m makes more runs",

@@ -115,8 +115,8 @@ ORDERS = {
         "cap early_bindings",
         "watchdog",
         "logged_imports outside_reads rejecting_sandbox virtual_system",
-        "recorders value_summaries",
-        "cached_results",
+        "value_summaries",
+        "cached_results recorders",
         "library_places",
         "named_places tripwire",
         "state_versions",
@@ -144,6 +144,7 @@ ORDERS = {
         "server",
     ],
     "search": [
+        "half_made_updates",
         "constrained_crashes engines evaluation_journal outside_bound run_checker search_key "
         "state_limits unreachable_states "
         "liveness.monitor_state programs.strand_schedulers runs.call_cost stages.coverage "
@@ -165,7 +166,7 @@ ORDERS = {
         "validation runs.mixed_runs",
         "programs interleaved.interleaving shrinking.other_failures",
         "verdict_run strategies.portfolio strategies.short",
-        "timing",
+        "half_made_verdicts timing",
         "jobs liveness.endless_actions runs.picked_runs",
         "stages",
         "explore",

@@ -1,6 +1,7 @@
 """A handler that depends on a setting of a published library has no proof. Plain uses keep it."""
 
 import base64
+import contextlib
 import contextvars
 import copy
 import itertools
@@ -9,7 +10,7 @@ import logging
 import mimetypes
 import re
 from mimetypes import add_type, guess_type
-from unittest.mock import MagicMock, Mock
+from unittest.mock import AsyncMock, MagicMock, Mock, create_autospec
 from urllib.parse import urlparse
 
 import numpy as np
@@ -20,6 +21,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from google.protobuf import json_format, struct_pb2
 
+from happysim.errors import DeterminismError
 from tests.sandbox.test_suspect_state import check_with, is_caught
 
 BRIEF_STEP = 33
@@ -47,6 +49,18 @@ SETTINGS = {
         lambda is_set: LOG.setLevel(logging.DEBUG if is_set else logging.NOTSET),
         lambda: LOG.level == logging.DEBUG,
     ),
+    "an inherited level": (
+        lambda is_set: logging.getLogger("tests").setLevel(10 if is_set else 0),
+        lambda: LOG.isEnabledFor(logging.DEBUG),
+    ),
+    "disabled logging": (
+        lambda is_set: logging.disable(logging.ERROR if is_set else logging.NOTSET),
+        lambda: not LOG.isEnabledFor(logging.ERROR),
+    ),
+    "a mock's result": (
+        lambda is_set: setattr(FLAGS.gamma, "return_value", is_set),
+        lambda: FLAGS.gamma() is True,
+    ),
     "a mock's attribute": (
         lambda is_set: setattr(FLAGS.beta, "is_set", is_set),
         lambda: FLAGS.beta.is_set,
@@ -61,6 +75,41 @@ def test_a_brief_setting_leaves_no_proof(name):
     assert contextvars.copy_context().run(is_caught, *design, steps=40)
 
 
+def test_a_lasting_level_of_a_logger_that_no_code_holds_is_an_error():
+    name = f"{__name__}.lasting"
+    with pytest.raises(DeterminismError, match="levels of loggers"):
+        check_with(
+            lambda step: step == BRIEF_STEP and logging.getLogger(name).setLevel(logging.DEBUG),
+            lambda: not logging.getLogger(name).isEnabledFor(logging.DEBUG),
+            steps=40,
+        )
+
+
+def test_a_level_on_which_nothing_depends_keeps_the_proof():
+    log = logging.getLogger(f"{__name__}.verbose")
+
+    def write(step):
+        log.setLevel(logging.DEBUG)
+        log.debug("step %s", step)
+
+    assert check_with(write, lambda: log.info("read") is None, steps=20).holds
+
+
+def test_what_a_mock_wraps_is_watched():
+    names = Mock(wraps=set())
+    assert is_caught(
+        lambda step: step == BRIEF_STEP and names.add("a"), lambda: not names.copy(), steps=40
+    )
+
+
+def test_a_mocked_function_keeps_the_proof_unless_its_result_changes():
+    send = create_autospec(lambda text: None, return_value=True)
+    assert check_with(lambda step: send(str(step)), lambda: send("a"), steps=20).holds
+    assert is_caught(
+        lambda step: setattr(send, "return_value", step != BRIEF_STEP), lambda: send("a"), steps=40
+    )
+
+
 def test_a_mock_that_fails_a_later_call_leaves_no_proof():
     service = Mock()
     service.ping.side_effect = itertools.chain([True] * 50, itertools.repeat(False))
@@ -68,11 +117,15 @@ def test_a_mock_that_fails_a_later_call_leaves_no_proof():
 
 
 def test_a_mock_that_only_answers_and_records_keeps_the_proof():
-    service = MagicMock(region="north")
+    service = MagicMock(region="north", client=AsyncMock())
     service.ping.return_value = True
     service.square.side_effect = lambda number: number**2
+    service.close.side_effect = ConnectionError("closed")
 
     def write(step):
+        service.client.fetch().close()
+        with contextlib.suppress(ConnectionError):
+            service.close()
         with service, service.audit.open(service.region) as file:
             file.write(service.square(step))
 

@@ -121,7 +121,7 @@ def _add_listener(sandbox: ProgramSandbox, handler: logging.Handler) -> None:
 def _log(sandbox: ProgramSandbox, real: Any, logger: Any, record: Any) -> None:
     """Log `record`, unless the run is being torn down or is replaying earlier steps.
 
-    A replay does log if the program captures its logs, as with `caplog`.
+    A replay does log if the program captures its logs, as with `caplog`, or is a test.
     """
     if sandbox.loop.aborted_by or sandbox.loop.is_over:  # Its threads end by an exception of ours.
         return
@@ -132,7 +132,7 @@ def _log(sandbox: ProgramSandbox, real: Any, logger: Any, record: Any) -> None:
         vars(record).update(_STAMP)
     elif logger.name == "asyncio":  # A counterexample shows these; see `Loop.logged`.
         return
-    if sandbox.listeners or not sandbox.is_replayed:
+    if sandbox.listeners or sandbox.loop.config.is_test or not sandbox.is_replayed:
         real(logger, record)
 
 
@@ -141,12 +141,18 @@ def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> An
 
     In a replay of earlier steps, only the handlers that the program can read get it.
     """
-    if handler not in sandbox.listeners and sandbox.output.takes(handler, record):
+    if handler in sandbox.listeners:
+        return real(handler, record)
+    if sandbox.loop.config.is_test and type(handler).__name__ == "LogCaptureHandler":
+        record.getMessage()  # pytest fails a test whose message cannot be formatted.
+    if sandbox.is_replayed and not sandbox.listeners:
+        return False
+    if sandbox.output.takes(handler, record):
         if isinstance(handler, logging.FileHandler):
             path = sandboxed(None, os.path.realpath, handler.baseFilename)
             sandbox.loop.config.notes.log_files.add(path)
         return True
-    if not sandbox.listeners or handler in sandbox.listeners:
+    if not sandbox.listeners:
         return real(handler, record)
     # Pass a copy, because formatting modifies the record.
     return not sandbox.is_replayed and real(handler, copy.copy(record))

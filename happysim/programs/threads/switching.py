@@ -91,7 +91,7 @@ _LATE_ROUNDS = sampled(
     detail=FEWER_ORDERS,
 )
 _INSIDE_LOGGING = sampled(
-    "no thread was preempted in your code that logging calls, such as a handler or a filter",
+    "no thread was preempted in your code that logging or `warnings` calls, such as a handler",
     detail=FEWER_ORDERS,
 )
 _ONLY_BETWEEN_LINES = assumption(

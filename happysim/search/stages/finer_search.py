@@ -220,6 +220,9 @@ class FinerSearch:
     def _missing_proof(self, second: Report) -> MissingProof:
         """Return why `second` is no proof."""
         for verdict in second.verdicts.values():
+            missing = getattr(getattr(verdict, "reason", None), "detail", None)
+            if isinstance(missing, MissingProof):
+                return missing
             if second.stopped is None and isinstance(verdict, Unknown) and verdict.is_sampled:
                 return MissingProof(str(verdict.reason), Remedy.MORE_RUNS)
         return MissingProof(f"the runs with {self._what} were too many", Remedy.LIFT_BUDGET)

@@ -19,6 +19,7 @@ from happysim.model.program_form import (
     Untried,
 )
 from happysim.search.checked_search import Progress
+from happysim.search.half_made_verdicts import FALSE_HALFWAY
 from happysim.search.programs.endless_runs import Search
 from happysim.search.stages.finer_limits import SHARE_OF_STATES, FinerLimits
 from happysim.search.stages.finer_search import (
@@ -29,11 +30,9 @@ from happysim.search.stages.finer_search import (
     needs_all_runs,
     without_search,
 )
-from happysim.search.stages.half_made_updates import ends_in_half_made_update
 from happysim.search.vacuity.sources import attributes_read_by, is_users
 from happysim.search.verdict_run import run_of
 from happysim.spec.finer_scenario import finer_options, is_between_callbacks
-from happysim.spec.missing_proof import MissingProof, Remedy
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Verdict
@@ -44,10 +43,6 @@ _IS_BETWEEN_CALLBACKS = info(
 )
 _MAY_BE_BRIEF = info(
     "if the goal is met only at an await that takes no time, pass between_callbacks=True to program"
-)
-_FALSE_HALFWAY = MissingProof(
-    "this invariant is false or unreadable halfway through a thread's update, and may hide a race",
-    Remedy.EXEMPT_UPDATES,
 )
 _IS_PREEMPTED = info(
     "no thread alone violates this invariant between two lines, so it was checked there too; if it "
@@ -138,7 +133,7 @@ class _Searches(NamedTuple):
             return self._together(after, unbroken) if unbroken else after
         except PropertyError:  # One of them cannot even read a state that is half made.
             if len(properties) == 1:
-                return as_samples(report, properties, _FALSE_HALFWAY, bounds)
+                return as_samples(report, properties, FALSE_HALFWAY, bounds)
         for prop in properties:
             report = self.between_lines(report, [prop])
         return report
@@ -156,7 +151,7 @@ class _Searches(NamedTuple):
         report = finer.with_counts(lines)
         unbroken = [prop for prop, copy in finer.copies.items() if not lines[copy].broken]
         others = [prop for prop in properties if prop not in unbroken]
-        report = as_samples(report, others, _FALSE_HALFWAY, bounds)
+        report = as_samples(report, others, FALSE_HALFWAY, bounds)
         if lines.stopped is not None:
             return without_search(report, unbroken, [TWO_PREEMPTIONS], bounds), []
         unproved = [prop for prop in unbroken if not lines[finer.copies[prop]].holds]
@@ -166,10 +161,6 @@ class _Searches(NamedTuple):
         """Return `report` after a search of the runs with two preemptions."""
         finer = self._search(report, properties, [*self.steps, TWO_PREEMPTIONS])
         joined = finer.joined_report(self.search, self.progress)
-        halfway = [prop for prop in properties if ends_in_half_made_update(joined[prop])]
-        earlier = {prop: report[prop] for prop in halfway}
-        joined = replace(joined, verdicts={**joined.verdicts, **earlier})
-        joined = as_samples(joined, halfway, _FALSE_HALFWAY, self.limits.bounds)
         found = [prop for prop in properties if joined[prop].broken]
         return joined.with_notes((prop, _IS_PREEMPTED) for prop in found)
 

@@ -5,6 +5,8 @@ import logging
 import queue
 import threading
 import time
+import warnings
+from dataclasses import replace
 
 import pytest
 
@@ -259,3 +261,37 @@ def test_the_users_code_inside_logging_is_no_proof():
 
 def test_logging_alone_is_proved():
     assert check(invariant(is_conserved, logs, logging.NullHandler)).holds
+
+
+def test_a_replay_accuses_no_update_that_is_half_made():
+    """A trace of a race may lead into such an update once the race is fixed."""
+    race = check(invariant(is_exclusive, twice, export, False))
+    halfway = replace(race.of, function=lambda world: world["p"].read(is_idle))
+    assert not check(halfway, by=replay(race.schedule)).broken
+
+
+def is_idle():
+    return counts["running"] == 0
+
+
+def warns():
+    def show(*details):
+        transfer(contextlib.nullcontext())
+
+    with warnings.catch_warnings(action="always"):
+        warnings.showwarning = show
+        twice(lambda _: warnings.warn("moved", stacklevel=1), False)
+
+
+def test_the_users_code_inside_warnings_is_no_proof():
+    assert check(invariant(is_conserved, warns)).is_sampled
+
+
+@pytest.mark.skipif(not hasattr(warnings, "deprecated"), reason="needs Python 3.13")
+def test_a_deprecated_function_is_preempted_like_any_other():
+    @warnings.deprecated("old")
+    def old_export(lock):
+        export(lock)
+
+    with warnings.catch_warnings(action="ignore"):
+        assert check(invariant(is_exclusive, twice, old_export, False)).broken

@@ -163,6 +163,17 @@ class TestCase(unittest.TestCase):
 """
 
 WARNINGS = """
+def test_failed_a_log_message_cannot_be_formatted():
+    logging.getLogger("app").warning("%d items", "three")
+
+def test_passed_such_a_message_is_below_the_level():
+    logging.getLogger("app").debug("%d items", "three")
+
+async def test_passed_its_error_is_caught():
+    with pytest.raises(TypeError):
+        logging.getLogger("app").error("%s on %s", "job")
+    await asyncio.gather(asyncio.to_thread(int), asyncio.to_thread(int))
+
 class Noisy:
     def __init__(self, kind):
         self.kind = kind
