@@ -20,9 +20,8 @@ _RECORDERS = frozenset(
     | {"threading", "concurrent", "asyncio", "multiprocessing", "os", "typing", "copy"}
 )
 _SETTINGS_OF_LOGS = ("structlog._config", "structlog.contextvars", "structlog.threadlocal")
-# How the attributes begin that a mock keeps for itself, and those that decide how it answers.
+# How the attributes begin that a mock keeps for itself.
 _OF_MOCKS = ("_", "method_calls")
-_ANSWERS = ("side_effect", "return_value", "wraps")
 LOG_LEVELS = Place("logging", "levels", "the levels of loggers")
 
 
@@ -83,18 +82,29 @@ def _is_given(value: object, mock: Any, *, is_special: bool) -> bool:
     """Return whether `value` is not a default of `mock`, which may be a special method."""
     if is_special:  # A `MagicMock` has a default answer for each.
         return is_iterator(type(value))
-    return value is not None and type(value).__module__ != type(mock).__module__
+    return type(value).__module__ != type(mock).__module__
 
 
 def _members_of(mock: Any) -> dict[str, Any]:
     attributes = vars(mock)
-    members = {name: value for name, value in attributes.items() if not name.startswith(_OF_MOCKS)}
-    members |= attributes.get("_mock_children", {})
-    members |= {name: attributes.get(f"_mock_{name}") for name in _ANSWERS}
-    parent = attributes.get("_mock_parent")
-    if is_mock(type(parent)) and vars(parent).get("_mock_wraps") is not None:
-        del members["wraps"]  # It is a part of the object that the parent wraps.
+    public = {name: value for name, value in attributes.items() if not name.startswith(_OF_MOCKS)}
+    return attributes.get("_mock_children", {}) | public | _answers_of(mock)
+
+
+def _answers_of(mock: Any) -> dict[str, Any]:
+    attributes = vars(mock)
     # The function that `create_autospec` returns keeps the answers of its mock.
-    if (function := attributes.get("_mock_delegate")) is not None:
-        members |= {name: vars(function).get(name) for name in _ANSWERS}
-    return members
+    function = attributes.get("_mock_delegate")
+    holder = attributes if function is None else vars(function)
+    prefix = "_mock_" if function is None else ""
+    answers = {"return_value": holder.get(f"{prefix}return_value")}
+    if (side_effect := holder.get(f"{prefix}side_effect")) is not None:
+        answers["side_effect"] = side_effect
+    # The children of a mock wrap the members of its object.
+    if _wrapped_by(mock) is not None and _wrapped_by(attributes.get("_mock_parent")) is None:
+        answers["wraps"] = _wrapped_by(mock)
+    return answers
+
+
+def _wrapped_by(mock: Any) -> Any:
+    return vars(mock).get("_mock_wraps") if is_mock(type(mock)) else None

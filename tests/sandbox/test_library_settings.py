@@ -95,6 +95,16 @@ def test_a_level_on_which_nothing_depends_keeps_the_proof():
     assert check_with(write, lambda: log.info("read") is None, steps=20).holds
 
 
+@pytest.mark.parametrize("value", [False, None])
+def test_a_value_that_replaces_a_child_of_a_mock_is_watched(value):
+    app = Mock()
+    assert is_caught(
+        lambda step: step == BRIEF_STEP and setattr(app.config, "flag", value),
+        lambda: app.config.flag,
+        steps=40,
+    )
+
+
 def test_what_a_mock_wraps_is_watched():
     names = Mock(wraps=set())
     assert is_caught(
