@@ -35,7 +35,7 @@ SET_ORDERS = "set orders"
 TIMES = "times"
 IDLE_HOURS = "idle hours"
 # Later searches show properties further states: those between two callbacks of an event loop, those
-# before each line of a thread, which end their runs, and those with one or two preempted threads.
+# before each line of a thread, which end their runs, and those with several preempted threads.
 BETWEEN_CALLBACKS = "between callbacks"
 EVERY_LINE = "every line"
 TWO_PREEMPTIONS = "two preemptions"

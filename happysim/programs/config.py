@@ -191,7 +191,7 @@ def _with_finer_steps(config: ProgramConfig) -> ProgramConfig:
         config.left_out.intersection(options, (CUTS, PREEMPTIONS)), 1
     )
     if PREEMPTIONS in ones and TWO_PREEMPTIONS in options:
-        ones[PREEMPTIONS] = 2
+        ones[PREEMPTIONS] = 3  # The last one only stops a thread for the invariants.
     if BETWEEN_CALLBACKS in config.left_out.intersection(options):
         ones["between_callbacks"] = True
     return replace(config, finer_options=options, **ones) if options else config

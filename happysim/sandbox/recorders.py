@@ -21,7 +21,7 @@ _RECORDERS = frozenset(
 )
 _SETTINGS_OF_LOGS = ("structlog._config", "structlog.contextvars", "structlog.threadlocal")
 # How the attributes begin that a mock keeps for itself.
-_OF_MOCKS = ("_", "method_calls")
+_OF_MOCKS = ("__", "_mock_", "_spec_", "_is_coroutine", "method_calls")
 LOG_LEVELS = Place("logging", "levels", "the levels of loggers")
 
 
@@ -67,14 +67,18 @@ def settings_of_mock(root: Any) -> dict[str, Any]:
     """
     settings = {}
     pending = [("", root)]
-    seen = {id(root)}
-    for path, mock in pending:
+    first_paths = {id(root): ""}
+    for outer, mock in pending:
         for name, value in _members_of(mock).items():
-            if is_mock(type(value)) and id(value) not in seen:
-                seen.add(id(value))
-                pending.append((f"{path}.{name}", value))
-            elif _is_given(value, mock, is_special=path.endswith("__")):
-                settings[f"{path}.{name}"] = value
+            path = f"{outer}.{name}"
+            if not is_mock(type(value)):
+                if _is_given(value, mock, is_special=outer.endswith("__")):
+                    settings[path] = value
+            elif id(value) in first_paths:
+                settings[path] = first_paths[id(value)]
+            else:
+                first_paths[id(value)] = path
+                pending.append((path, value))
     return settings
 
 

@@ -14,7 +14,7 @@ from happysim.worlds.world import World
 
 
 def may_see_half_made_updates(prop: Property) -> bool:
-    """Return whether `prop` is an invariant in the search with two preemptions."""
+    """Return whether `prop` is an invariant in the search with several preempted threads."""
     return prop.sort is Sort.ALWAYS and TWO_PREEMPTIONS in finer_options(prop.scenario)
 
 

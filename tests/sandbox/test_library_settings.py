@@ -28,6 +28,7 @@ BRIEF_STEP = 33
 LOG = logging.getLogger(__name__)
 FLAGS = Mock()
 FLAGS.beta.is_set = False
+FLAGS.leader.return_value = FLAGS.a
 SETTINGS = {
     "numpy's precision": (
         lambda is_set: np.set_printoptions(precision=2 if is_set else 8),
@@ -60,6 +61,14 @@ SETTINGS = {
     "a mock's result": (
         lambda is_set: setattr(FLAGS.gamma, "return_value", is_set),
         lambda: FLAGS.gamma() is True,
+    ),
+    "a mock's choice of another": (
+        lambda is_set: setattr(FLAGS.leader, "return_value", FLAGS.b if is_set else FLAGS.a),
+        lambda: FLAGS.leader() is FLAGS.b,
+    ),
+    "a mock's private attribute": (
+        lambda is_set: setattr(FLAGS, "_is_up", is_set),
+        lambda: vars(FLAGS).get("_is_up"),
     ),
     "a mock's attribute": (
         lambda is_set: setattr(FLAGS.beta, "is_set", is_set),

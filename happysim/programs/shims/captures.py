@@ -23,6 +23,7 @@ from happysim.programs.frames import logged_stack
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.shims.log_setup import is_called_by_user
 from happysim.programs.shims.time_and_random import ProgramSandbox
+from happysim.sandbox.cpython import ATOMS
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.output import detach_wrappers, is_in_memory
 from happysim.sandbox.virtual_system import WALL_START
@@ -144,7 +145,7 @@ def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> An
     if handler in sandbox.listeners:
         return real(handler, record)
     if sandbox.loop.config.is_test and type(handler).__name__ == "LogCaptureHandler":
-        record.getMessage()  # pytest fails a test whose message cannot be formatted.
+        _check_format(handler, record)
     if sandbox.is_replayed and not sandbox.listeners:
         return False
     if sandbox.output.takes(handler, record):
@@ -156,6 +157,28 @@ def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> An
         return real(handler, record)
     # Pass a copy, because formatting modifies the record.
     return not sandbox.is_replayed and real(handler, copy.copy(record))
+
+
+def _check_format(handler: logging.Handler, record: logging.LogRecord) -> None:
+    """Raise if the message of `record` does not fit its arguments, as pytest's `handler` does.
+
+    It calls none of the user's code, which is not scheduled inside logging.
+    """
+    arguments = record.args
+    if handler.filters or type(record.msg) is not str:
+        return
+    plain = copy.copy(record)
+    if type(arguments) is tuple:
+        plain.args = tuple(map(_as_atom, arguments))
+    elif type(arguments) is dict:
+        plain.args = {key: _as_atom(value) for key, value in arguments.items()}
+    else:
+        return
+    plain.getMessage()
+
+
+def _as_atom(value: object) -> object:
+    return value if type(value) in ATOMS else 0  # Each conversion accepts an integer.
 
 
 def _set_attribute(sandbox: ProgramSandbox, real: Any, logger: Any, name: str, value: Any) -> None:

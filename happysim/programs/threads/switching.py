@@ -683,6 +683,10 @@ class ThreadScheduler:
         return self._has_other_work()
 
     def _chooses_preemption(self) -> bool:
+        # A third one only shows two threads halfway, after both have passed a check.
+        is_third = self._is_by_default and self.preemptions == 2
+        if is_third and not self.default_preemptions.ongoing:
+            return False
         if self.loop.scheduler.choose((NEXT_LINE, PREEMPTED)) == NEXT_LINE:
             return False
         self.preemptions += 1
@@ -715,7 +719,7 @@ class ThreadScheduler:
         """Record, as an assumption of the verdict, at which points threads switch."""
         config = self.loop.config
         is_untried = self._is_by_default and not config.preemptions
-        # By default, a second preemption only stops a thread for an invariant.
+        # By default, the later preemptions only stop threads for an invariant.
         times = min(config.preemptions, 1) if self._is_by_default else config.preemptions
         lines = (
             f"and up to {count_of(times, 'time')} between lines, but in the standard library only "

@@ -122,7 +122,7 @@ class _Searches(NamedTuple):
 
         Many invariants are false halfway through one thread's update, as a sum is during a transfer
         under a lock, and those pass as samples. A quick search of each line of the runs without a
-        preemption finds most of them. The second preemption only stops a thread for the invariant,
+        preemption finds most of them. The later preemptions only stop threads for the invariant,
         so a proof names one.
         """
         bounds = self.limits.bounds
@@ -158,7 +158,7 @@ class _Searches(NamedTuple):
         return without_search(report, unproved, [TWO_PREEMPTIONS], bounds), unbroken
 
     def _together(self, report: Report, properties: Sequence[Property]) -> Report:
-        """Return `report` after a search of the runs with two preemptions."""
+        """Return `report` after a search of the runs in which several threads are preempted."""
         finer = self._search(report, properties, [*self.steps, TWO_PREEMPTIONS])
         joined = finer.joined_report(self.search, self.progress)
         found = [prop for prop in properties if joined[prop].broken]

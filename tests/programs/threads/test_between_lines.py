@@ -69,6 +69,17 @@ def test_two_threads_inside_a_section_without_a_switch_point_are_found():
     assert check(verdict.of, by=replay(verdict.schedule)).broken
 
 
+def exports_unless_busy(lock):
+    if not counts.get("busy"):
+        counts["busy"] = 1
+        export(lock)
+        counts["busy"] = 0
+
+
+def test_a_flag_that_is_checked_and_then_set_is_found():
+    assert check(invariant(is_exclusive, twice, exports_unless_busy, False)).broken
+
+
 def publishes_early(lock):
     """It hands out a client that is only configured in the next line."""
     if "client" not in counts:

@@ -166,6 +166,42 @@ WARNINGS = """
 def test_failed_a_log_message_cannot_be_formatted():
     logging.getLogger("app").warning("%d items", "three")
 
+class Guarded:
+    def __init__(self):
+        self.lock = threading.Lock()
+
+    def __repr__(self):
+        with self.lock:
+            return "guarded"
+
+def test_failed_such_a_message_lacks_an_argument():
+    logging.getLogger("app").warning("%r on %s", Guarded())
+
+def test_passed_an_argument_takes_a_lock():
+    guarded = Guarded()
+    def hold():
+        with guarded.lock:
+            threading.Event().wait(0.01)
+    thread = threading.Thread(target=hold)
+    thread.start()
+    logging.getLogger("app").warning("%(which)r", {"which": guarded})
+    thread.join()
+
+@pytest.fixture
+def braces():
+    def fill(record):
+        record.msg, record.args = record.msg.format(*record.args), ()
+        return True
+    handlers = logging.root.handlers[:]
+    for handler in handlers:
+        handler.addFilter(fill)
+    yield
+    for handler in handlers:
+        handler.removeFilter(fill)
+
+def test_passed_a_filter_formats_the_message(braces):
+    logging.getLogger("app").warning("job {}", 1)
+
 def test_passed_such_a_message_is_below_the_level():
     logging.getLogger("app").debug("%d items", "three")
 
