@@ -36,6 +36,4 @@ def _needs_only_one_thread(invariant: Property, world: World) -> bool:
     violating = [after for after in resumed if invariant.judge(after) is not None]
     if not violating:
         return ongoing == 1
-    if any(preemptions_in(after).ongoing < ongoing - 1 for after in violating):
-        return True  # The end of a program has cut its other thread short.
     return all(_needs_only_one_thread(invariant, after) for after in violating)

@@ -38,7 +38,7 @@ from happysim.programs.states.cancellation import cancellable
 from happysim.programs.states.error_location import with_location
 from happysim.programs.states.isolation import Changed, Isolation
 from happysim.programs.states.lingering import LINGERING
-from happysim.programs.states.main_function import run_main
+from happysim.programs.states.main_function import may_end, run_main
 from happysim.programs.states.swapped_run import SwappedRun
 from happysim.programs.states.teardown import (
     end_tasks_and_threads,
@@ -361,6 +361,8 @@ class Instance(SwappedRun):
         `asyncio.run` waits for the default executor. Other threads run until they block or sleep.
         """
         loop = self.loop
+        if not (self.config.is_plain or may_end(loop.threads)):
+            return True
         left = [each for each in loop.threads.all if each.number and not each.face.daemon]
         left = [each for each in left if not each.is_idle]
         if not left or self.config.is_plain:

@@ -22,7 +22,10 @@ def run_main(loop: Loop, outcome: asyncio.Future[Any], arguments: list[Any]) -> 
         elif callable(result) and inspect.iscoroutinefunction(type(result).__call__):
             loop.reject("only returns an app", "pass the app itself to program()")
         loop.threads.wait(partial(_have_ended, loop.threads), why=Wait.TURN)
-    except (Gone, SystemExit):
+    except Gone:
+        raise
+    except SystemExit:
+        loop.threads.wait(partial(may_end, loop.threads), why=Wait.TURN)
         raise
     except StopIteration as error:  # A future cannot hold it.
         loop.failure = error
@@ -32,5 +35,11 @@ def run_main(loop: Loop, outcome: asyncio.Future[Any], arguments: list[Any]) -> 
         outcome.set_result(result)
 
 
+def may_end(threads: ThreadScheduler) -> bool:
+    """Return False while a thread is preempted by default, as its update would stay half made."""
+    return not threads.default_preemptions.ongoing
+
+
 def _have_ended(threads: ThreadScheduler) -> bool:
-    return all(each.face.daemon or each.is_idle for each in threads.all if each.number)
+    others = (thread for thread in threads.all if thread.number)
+    return all(thread.face.daemon or thread.is_idle for thread in others) and may_end(threads)

@@ -1,8 +1,10 @@
 """An invariant sees two threads between their lines, unless one thread alone can violate it."""
 
+import asyncio
 import contextlib
 import logging
 import queue
+import sys
 import threading
 import time
 import warnings
@@ -306,3 +308,34 @@ def test_a_deprecated_function_is_preempted_like_any_other():
 
     with warnings.catch_warnings(action="ignore"):
         assert check(invariant(is_exclusive, twice, old_export, False)).broken
+
+
+def leaves_a_daemon():
+    threading.Thread(target=transfer, args=[LOCK], daemon=True).start()
+    counts["started"] = 1
+
+
+def exits_beside_a_daemon():
+    leaves_a_daemon()
+    sys.exit(0)
+
+
+async def leaves_a_daemon_in_a_task():
+    leaves_a_daemon()
+    await asyncio.sleep(0)
+
+
+@pytest.mark.parametrize(
+    "main", [leaves_a_daemon, exits_beside_a_daemon, leaves_a_daemon_in_a_task]
+)
+def test_the_end_of_a_program_leaves_no_update_of_a_daemon_half_made(main):
+    assert check(invariant(is_conserved, main)).is_sampled
+
+
+def test_a_half_made_update_costs_only_its_own_invariant_the_proof():
+    conserved = invariant(is_conserved, twice, transfers_if_a_lock_is_taken, True)
+    exclusive = always(conserved.scenario)(lambda world: world["p"].read(is_exclusive))
+    report = explore(conserved.scenario, conserved, exclusive)
+    assert report[conserved].is_sampled
+    assert "halfway" in report[conserved].reason
+    assert report[exclusive].holds
