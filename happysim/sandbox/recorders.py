@@ -92,7 +92,8 @@ def _is_given(value: object, mock: Any, *, is_special: bool) -> bool:
 def _members_of(mock: Any) -> dict[str, Any]:
     attributes = vars(mock)
     public = {name: value for name, value in attributes.items() if not name.startswith(_OF_MOCKS)}
-    return attributes.get("_mock_children", {}) | public | _answers_of(mock)
+    children: dict[str, Any] = attributes.get("_mock_children", {})
+    return children | public | _answers_of(mock)
 
 
 def _answers_of(mock: Any) -> dict[str, Any]:

@@ -122,51 +122,45 @@ def _add_listener(sandbox: ProgramSandbox, handler: logging.Handler) -> None:
 def _log(sandbox: ProgramSandbox, real: Any, logger: Any, record: Any) -> None:
     """Log `record`, unless the run is being torn down or is replaying earlier steps.
 
-    A replay does log if the program captures its logs, as with `caplog`, or is a test.
+    A replay does log if the program captures its logs, as with `caplog`.
     """
     if sandbox.loop.aborted_by or sandbox.loop.is_over:  # Its threads end by an exception of ours.
         return
     error = record.exc_info and record.exc_info[1]
     if error and record.levelno >= logging.ERROR and logger.name != "asyncio":
         sandbox.loop.logged.append(logged_stack(str(record.msg), error, sandbox.loop))
+    if sandbox.loop.config.is_test and _reaches_pytest(logger, record):
+        _check_format(record)
     if sandbox.listeners:
         vars(record).update(_STAMP)
     elif logger.name == "asyncio":  # A counterexample shows these; see `Loop.logged`.
         return
-    if sandbox.listeners or sandbox.loop.config.is_test or not sandbox.is_replayed:
+    if sandbox.listeners or not sandbox.is_replayed:
         real(logger, record)
 
 
-def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> Any:
-    """Pass the log `record` to `handler`, unless the run collects it as its own output.
-
-    In a replay of earlier steps, only the handlers that the program can read get it.
-    """
-    if handler in sandbox.listeners:
-        return real(handler, record)
-    if sandbox.loop.config.is_test and type(handler).__name__ == "LogCaptureHandler":
-        _check_format(handler, record)
-    if sandbox.is_replayed and not sandbox.listeners:
+def _reaches_pytest(logger: Any, record: logging.LogRecord) -> bool:
+    """Return whether pytest captures `record` of `logger`, and no filter can change it before."""
+    if logger.disabled or logger.filters:
         return False
-    if sandbox.output.takes(handler, record):
-        if isinstance(handler, logging.FileHandler):
-            path = sandboxed(None, os.path.realpath, handler.baseFilename)
-            sandbox.loop.config.notes.log_files.add(path)
-        return True
-    if not sandbox.listeners:
-        return real(handler, record)
-    # Pass a copy, because formatting modifies the record.
-    return not sandbox.is_replayed and real(handler, copy.copy(record))
+    handlers = list(logger.handlers)
+    while logger.propagate and logger.parent is not None:
+        logger = logger.parent
+        handlers += logger.handlers
+    if any(handler.filters for handler in handlers):
+        return False
+    capturing = (handler for handler in handlers if type(handler).__name__ == "LogCaptureHandler")
+    return any(handler.level <= record.levelno for handler in capturing)
 
 
-def _check_format(handler: logging.Handler, record: logging.LogRecord) -> None:
-    """Raise if the message of `record` does not fit its arguments, as pytest's `handler` does.
+def _check_format(record: logging.LogRecord) -> None:
+    """Raise if the message of `record` does not fit its arguments, as pytest's handler does.
 
     It calls none of the user's code, which is not scheduled inside logging.
     """
-    arguments = record.args
-    if handler.filters or type(record.msg) is not str:
+    if type(record.msg) is not str or type(record) is not logging.LogRecord:
         return
+    arguments = record.args
     plain = copy.copy(record)
     if type(arguments) is tuple:
         plain.args = tuple(map(_as_atom, arguments))
@@ -179,6 +173,22 @@ def _check_format(handler: logging.Handler, record: logging.LogRecord) -> None:
 
 def _as_atom(value: object) -> object:
     return value if type(value) in ATOMS else 0  # Each conversion accepts an integer.
+
+
+def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> Any:
+    """Pass the log `record` to `handler`, unless the run collects it as its own output.
+
+    In a replay of earlier steps, only the handlers that the program can read get it.
+    """
+    if handler not in sandbox.listeners and sandbox.output.takes(handler, record):
+        if isinstance(handler, logging.FileHandler):
+            path = sandboxed(None, os.path.realpath, handler.baseFilename)
+            sandbox.loop.config.notes.log_files.add(path)
+        return True
+    if not sandbox.listeners or handler in sandbox.listeners:
+        return real(handler, record)
+    # Pass a copy, because formatting modifies the record.
+    return not sandbox.is_replayed and real(handler, copy.copy(record))
 
 
 def _set_attribute(sandbox: ProgramSandbox, real: Any, logger: Any, name: str, value: Any) -> None:
