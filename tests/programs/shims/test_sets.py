@@ -268,6 +268,26 @@ def test_a_property_sees_the_order_that_its_program_saw():
     assert check(is_in_order, by=bfs()).is_sampled
 
 
+COLLIDING = []
+
+
+def test_a_property_sees_that_order_if_two_hashes_collide():
+    async def lists():
+        held = set()
+        held.update([7, 15])  # They need the same slot, so a set that is built again differs.
+        COLLIDING.append((held, list(held)))
+        return COLLIDING[0]
+
+    @always(lambda: World.of(program("p", lists)))
+    def is_in_order(world):
+        if not world["p"].is_done:
+            return True
+        pairs = [world["p"].result, *(world["p"].read(lambda: COLLIDING[0]) for _ in range(2))]
+        return all(list(held) == order for held, order in pairs)
+
+    assert not check(is_in_order, by=bfs()).broken
+
+
 def test_each_run_has_its_own_copy_of_a_set_among_the_arguments():
     async def drains(given):
         assert len(given) == 2

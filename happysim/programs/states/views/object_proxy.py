@@ -75,7 +75,8 @@ def _copy(instance: Instance, value: Any, ancestors: tuple[int, ...]) -> Any:
     kind: Any = type(value)
     if kind in FIELD_ATOMS:
         return value
-    if kind in (list, tuple) and FIELD_ATOMS.issuperset(map(type, value)):
+    # Unlike a list of its elements, a set passes the order of colliding hashes on to its copy.
+    if kind in (list, tuple, set, frozenset) and FIELD_ATOMS.issuperset(map(type, value)):
         return kind(value)
     if kind is MethodType or _is_plain_object(kind):
         return _proxy(instance, value)

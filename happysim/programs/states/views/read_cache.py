@@ -78,6 +78,8 @@ def plain_copy(value: Any) -> Any:
     kind: Any = type(value)
     if kind in _SCALARS or issubclass(kind, enum.Enum):
         return value
+    if kind in _CONTAINERS and _SCALARS.issuperset(map(type, value)):
+        return kind(value)  # In a set, colliding hashes keep their order.
     if kind in _CONTAINERS:
         return kind([plain_copy(each) for each in value])
     if kind is deque:
