@@ -7,6 +7,8 @@ from collections.abc import Iterator
 
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
+from happysim.worlds.step_lookup import find
+from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World
 
 # A message in flight to a process: its sender and its text.
@@ -132,7 +134,27 @@ def _followed(run: Run, sent: _Sent) -> Iterator[tuple[int, int | None]]:
         sender = _take(sent, choice, keeps, is_timed) if choice.source else None
         if number < len(run.worlds):
             _match(sent, run.worlds[number], number, run.worlds[number - 1])
+            if keeps and is_timed:
+                _note_resends(sent, run.worlds[number - 1], choice, number)
         yield number, sender
+
+
+def _note_resends(sent: _Sent, before: World, choice: Choice, number: int) -> None:
+    """Make the step `number` the sender of its messages, because an inbox hides an equal copy."""
+    found = None if choice.kind.is_timed else find(before, choice)
+    if found is None:
+        return
+    _, own_slot, move = found
+    if not isinstance(move, Move):
+        return
+    tables = before.tables
+    batches = [(slot, tables.batches.values[batch]) for slot, batch in move.sends]
+    for slot, envelopes in (*batches, (own_slot, move.own)):
+        waiting = sent[tables.names[slot]]
+        for envelope in map(tables.envelopes.values.__getitem__, envelopes):
+            message = tables.names[envelope.source], envelope.text
+            if message in waiting:
+                waiting[message] = deque([number])
 
 
 def _take(sent: _Sent, choice: Choice, keeps: bool, newest: bool) -> int:
