@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import logging
 import os
 import re
 import sys
@@ -100,17 +101,35 @@ def is_aside(is_write: bool = False) -> bool:
     frame: FrameType | None = sys._getframe(1)
     has_hooks = len(gc.callbacks) > gc.callbacks.count(ON_COLLECTION)
     skipped = () if has_hooks else _SCHEDULED_MODULES
+    is_in_message = False
     while frame is not None:
         module = frame.f_globals.get("__name__")
         if module not in skipped:
             if module == _RUNNER:
                 break
             if is_free(frame, is_write) and not _runs_a_file(frame):
-                return True
+                is_in_message |= _is_scheduled_message(frame)
+                if not (is_in_message and _passes_record_on(frame)):
+                    return True
             if not is_free_module(module):
                 _SCHEDULED_MODULES.add(module)
         frame = frame.f_back
     return False
+
+
+def scheduled_message(record: logging.LogRecord) -> str:
+    """Return the message of `record`. The code of its arguments is scheduled, as in an f-string."""
+    return record.getMessage()
+
+
+def _is_scheduled_message(frame: FrameType) -> bool:
+    return frame.f_back is not None and frame.f_back.f_code is scheduled_message.__code__
+
+
+def _passes_record_on(frame: FrameType) -> bool:
+    """Return whether `frame` is of `logging`, but not of a handler, which holds a real lock."""
+    is_of_logging = frame.f_globals.get("__name__") == "logging"
+    return is_of_logging and "Handler." not in frame.f_code.co_qualname
 
 
 def _runs_a_file(frame: FrameType) -> bool:

@@ -7,10 +7,9 @@ which a handler is seen to call it.
 
 from __future__ import annotations
 
-import logging
 from builtins import id  # A check for determinism replaces the builtin.
 from collections import deque
-from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Set
 from functools import partial
 from traceback import walk_stack
 from types import CodeType, FrameType, FunctionType
@@ -30,7 +29,14 @@ from happysim.sandbox.named_places import (
 )
 from happysim.sandbox.ownership import Owner, Ownership, package_of
 from happysim.sandbox.place_names import ONE_PLACE, Place, is_named_by, shortest_name
-from happysim.sandbox.recorders import LOG_LEVELS, is_ignored, is_outside_runs
+from happysim.sandbox.recorders import (
+    LEVELS_OF_LOGGERS,
+    LOG_LEVELS,
+    is_ignored,
+    is_outside_runs,
+    may_read_records,
+    settings_changed_by,
+)
 from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_contents
 from happysim.sandbox.stacks import function_of
 from happysim.sandbox.suspect_state import SHIPPED, SuspectState
@@ -130,6 +136,7 @@ class HiddenState:
         # By place and by the address of its holder, because two closures can have one name.
         self._watched: dict[tuple[Place, int], _Watched] = {}
         self._of_libraries: dict[tuple[str, int], Callable[[], Any]] = {}
+        self._settings: set[Place] = set()
         self._places: set[Place] = set()
         self._of_properties: set[Place] = set()
         self._packages_of_properties: set[str] = set()
@@ -154,7 +161,7 @@ class HiddenState:
         self._add(walks)
         if not (is_quick or self._is_allowed(LOG_LEVELS)):  # Any code can get any logger by name.
             self.library_places.add(LOG_LEVELS)
-            self.suspects.add(LOG_LEVELS, lambda: logging.root)
+            self.suspects.add(LOG_LEVELS, LEVELS_OF_LOGGERS)
         self.may_miss_calls = any(walk.has_lookups for walk in walks.values())
 
     def observer_of(self, kind: type) -> CodeObserver:
@@ -179,6 +186,7 @@ class HiddenState:
         walk.follow(functions)
         self._of_properties.update(walk.places)
         self._packages_of_properties |= walk.libraries
+        self.suspects.may_read_records |= may_read_records(walk.users_names)
 
     def is_read_by_property(self, place: Place) -> bool:
         """Return whether a property names the suspect `place`, or the library that has it."""
@@ -335,6 +343,16 @@ class HiddenState:
             self._visited |= walk.visited
             self.unwatched |= walk.unwatched
             self._watch_library(walk.library_places)
+            self._follow_settings(walk.users_names)
+            self.suspects.may_read_records |= may_read_records(walk.users_names)
+
+    def _follow_settings(self, names: Set[str]) -> None:
+        """Compare the settings that code with `names` may change after each call."""
+        for place, look in settings_changed_by(names).items():
+            if not (self._is_quick or place in self._settings or self._is_allowed(place)):
+                self._settings.add(place)
+                self.library_places.add(place)
+                self.suspects.add(place, look, is_of_library=True)
 
     def _record(self, variable: _Watched) -> None:
         look = variable.look

@@ -90,13 +90,14 @@ class Walk:
     It skips the classes and functions that are `known`. It `has_lookups` if that code may get a
     function by a computed name, or from an object that cannot be inspected. Its
     `library_places` are the globals that it names in a library's module, and its `libraries` are
-    the top-level packages of all such code.
+    the top-level packages of all such code. `users_names` are all names in the user's code.
     """
 
     def __init__(self, ownership: Ownership, known: Container[Any] = ()) -> None:
         self.places: Places = {}
         self.library_places: Places = {}
         self.libraries: set[str] = set()
+        self.users_names: set[str] = set()
         self.visited: set[Any] = set()
         self.unwatched: set[str] = set()
         self.has_lookups = False
@@ -109,6 +110,7 @@ class Walk:
         if is_annotation_code(code):
             return
         if function is None:
+            self.users_names |= names_in(code)
             self.follow(_in_globals(code, frame.f_globals, self.places, self._ownership))
             return
         if function not in self._known:
@@ -195,6 +197,8 @@ class Walk:
         values = _named(function, self.places, self._ownership)
         names = names_in(function.__code__)
         is_users = self._ownership.of_module(function.__module__) is Owner.USER
+        if is_users:
+            self.users_names |= names
         for value in values:
             self._add_special_attributes(value, function.__code__)
             if type(value) is ModuleType and self._notes_library(vars(value).get("__name__")):

@@ -6,7 +6,6 @@ earlier, such as that of a log handler. For other code the streams work as befor
 
 from __future__ import annotations
 
-import copy
 import io
 import logging
 import sys
@@ -37,14 +36,16 @@ class Output:
     collect: Callable[[str, str], None] | None = None
     _last_record: logging.LogRecord | None = None
 
-    def takes(self, handler: logging.Handler, record: logging.LogRecord) -> bool:
-        """Capture `record` if `handler` would write it out. Return whether it was captured."""
-        if self.is_shown or PROMPT.is_replay or not _writes_out(handler) or _is_debugged():
-            return False
-        if self.collect and record is not self._last_record and handler.filter(copy.copy(record)):
+    @property
+    def is_muted(self) -> bool:
+        """Whether log records are not written out."""
+        return not (self.is_shown or PROMPT.is_replay or _is_debugged())
+
+    def take(self, record: logging.LogRecord) -> None:
+        """Discard or collect `record`, once for all its handlers."""
+        if self.collect and record is not self._last_record:
             self._last_record = record
             self.collect("log", formatted(record))
-        return True
 
 
 def is_standard_stream(value: Any) -> bool:
@@ -150,7 +151,7 @@ def _is_debugged() -> bool:
     return sys._getframe(3).f_globals.get("__name__") == "pdb"
 
 
-def _writes_out(handler: logging.Handler) -> bool:
+def writes_out(handler: logging.Handler) -> bool:
     """Return whether `handler` writes records out, rather than keeping them for the program."""
     if hasattr(handler, "queue"):
         # The run's locks are emulated, so a real thread would never wake up for its records.

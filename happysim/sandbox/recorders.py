@@ -1,14 +1,17 @@
-"""Loggers, metrics and mocks. A search ignores what they record, but not how they are set up."""
+"""Loggers, warnings, metrics and mocks. A search ignores their output, but not their settings."""
 
 from __future__ import annotations
 
+import dataclasses
 import logging
+import warnings
 from builtins import id  # A check for determinism replaces the builtin.
+from collections.abc import Callable, Set
 from typing import Any
 
 from happysim.sandbox.other_tools import is_mock
 from happysim.sandbox.ownership import Owner, Ownership
-from happysim.sandbox.place_names import Place
+from happysim.sandbox.place_names import Place, Places
 from happysim.sandbox.rejecting_sandbox import is_free_module
 from happysim.sandbox.value_summaries import is_iterator
 
@@ -23,6 +26,46 @@ _SETTINGS_OF_LOGS = ("structlog._config", "structlog.contextvars", "structlog.th
 # How the attributes begin that a mock keeps for itself.
 _OF_MOCKS = ("__", "_mock_", "_spec_", "_is_coroutine", "method_calls")
 LOG_LEVELS = Place("logging", "levels", "the levels of loggers")
+_WARNING_FILTERS = Place("warnings", "filters", "the filters of `warnings`")
+_SETTERS_OF_LEVELS = frozenset({"setLevel", "disable", "basicConfig"})
+_SETTERS_OF_FILTERS = frozenset({"simplefilter", "filterwarnings", "resetwarnings"})
+_RECORDS_OF_MOCKS = frozenset(
+    {"called", "call_count", "call_args", "call_args_list", "mock_calls", "method_calls"}
+    | {"await_count", "await_args", "await_args_list"}
+)
+_ASSERTIONS_OF_MOCKS = (
+    "assert_any_",
+    "assert_awaited",
+    "assert_called",
+    "assert_has_",
+    "assert_not_",
+)
+
+
+@dataclasses.dataclass(frozen=True)
+class Setting:
+    """The getter of a setting of the process. `restore` puts back one of its results."""
+
+    read: Callable[[], list[Any]]
+    restore: Callable[[list[Any]], None]
+
+    def __call__(self) -> list[Any]:
+        return self.read()
+
+
+def settings_changed_by(names: Set[str]) -> Places:
+    """Return the settings that code with `names` may change."""
+    found: Places = {}
+    if not _SETTERS_OF_LEVELS.isdisjoint(names):
+        found[LOG_LEVELS] = LEVELS_OF_LOGGERS
+    if not _SETTERS_OF_FILTERS.isdisjoint(names):
+        found[_WARNING_FILTERS] = Setting(_warning_filters, _restore_warning_filters)
+    return found
+
+
+def may_read_records(names: Set[str]) -> bool:
+    """Return whether code with `names` may read the calls that a mock has recorded."""
+    return any(name in _RECORDS_OF_MOCKS or name.startswith(_ASSERTIONS_OF_MOCKS) for name in names)
 
 
 def is_outside_runs(module: object) -> bool:
@@ -42,7 +85,7 @@ def has_settings(value: object) -> bool:
     return issubclass(type(value), logging.Logger) or is_mock(type(value))
 
 
-def log_levels() -> list[Any]:
+def _log_levels() -> list[Any]:
     """Return the level of `logging.disable`, and then the settings of each logger that has any."""
     settings: list[Any] = [logging.root.manager.disable]
     for logger in (logging.root, *logging.root.manager.loggerDict.values()):
@@ -51,13 +94,25 @@ def log_levels() -> list[Any]:
     return settings
 
 
-def restore_log_levels(levels: list[Any]) -> None:
-    """Put back the result of `log_levels`."""
-    defaults = [(logger, logging.NOTSET, False) for logger, _, _ in log_levels()[1:]]
+def _restore_log_levels(levels: list[Any]) -> None:
+    """Put back the result of `_log_levels`."""
+    defaults = [(logger, logging.NOTSET, False) for logger, _, _ in _log_levels()[1:]]
     for logger, level, is_disabled in (*defaults, *levels[1:]):
         logger.level = level
         logger.disabled = is_disabled
     logging.disable(levels[0])  # It also empties the loggers' caches.
+
+
+LEVELS_OF_LOGGERS = Setting(_log_levels, _restore_log_levels)
+
+
+def _warning_filters() -> list[Any]:
+    return list(warnings.filters)
+
+
+def _restore_warning_filters(filters: list[Any]) -> None:
+    warnings.resetwarnings()  # It also forgets which warnings have been shown.
+    warnings.filters.extend(filters)  # type: ignore[attr-defined]
 
 
 def settings_of_mock(root: Any) -> dict[str, Any]:

@@ -26,10 +26,10 @@ from happysim.sandbox.other_tools import is_mock
 from happysim.sandbox.ownership import Ownership
 from happysim.sandbox.place_names import Place
 from happysim.sandbox.recorders import (
+    LEVELS_OF_LOGGERS,
+    Setting,
     has_settings,
     is_ignored,
-    log_levels,
-    restore_log_levels,
     settings_of_mock,
 )
 from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_attributes, saved_contents
@@ -118,6 +118,7 @@ class Version:
     def __init__(self, ownership: Ownership) -> None:
         self.parts: list[Part] = []
         self.caches: list[tuple[Place, Any]] = []
+        self.places_of_mocks: set[Place] = set()
         self.size = 0
         self.is_complete = True
         self._ownership = ownership
@@ -127,6 +128,9 @@ class Version:
         if isinstance(look, AttributeNames):
             restore = partial(_restore_methods, look.kind, _methods_of(look.kind))
             self._add_part(place, lambda: [*_methods_of(look.kind).values()], restore)
+            return
+        if isinstance(look, Setting):
+            self._add_part(place, look, partial(look.restore, look()), is_copied=True)
             return
         if isinstance(look, MemberNames):
             self._add_part(place, look, None)
@@ -175,11 +179,11 @@ class Version:
         if kind is CACHED:
             self.caches.append((place, value))
             return []
-        if issubclass(kind, logging.Logger):  # One part has the levels of all.
-            if value is logging.root:
-                restore_levels = partial(restore_log_levels, log_levels())
-                self._add_part(place, log_levels, restore_levels, is_copied=True)
+        if issubclass(kind, logging.Logger):
+            self._add_logger(place, value)
             return [logging.root]
+        if is_mock(kind):
+            self.places_of_mocks.add(place)
         if kind in (io.StringIO, io.BytesIO) and not value.closed:
             restore = partial(value.__setstate__, value.__getstate__())
             self._add_part(place, partial(_contents_of_file, value), restore, is_copied=True)
@@ -207,6 +211,12 @@ class Version:
             self._add_part(place, read, saved_attributes(value), has_keys=True)
         held = _items_in(value) if is_container else parts_of(value, self._ownership)
         return [*attributes_of(value).values(), *(held or ())]
+
+    def _add_logger(self, place: Place, logger: logging.Logger) -> None:
+        if logger is logging.root:
+            self.add(place, LEVELS_OF_LOGGERS)
+        elif logger.parent is None:  # `getLogger` does not know it.
+            self.add(place, Attribute(logger, "level"))
 
     def _add_part(
         self,

@@ -55,9 +55,14 @@ class _Shipped:
 
 
 class SuspectState:
-    """The versions of some variables, and of the objects that they hold."""
+    """The versions of some variables, and of the objects that they hold.
+
+    No version has the calls that a mock has recorded. So if some code `may_read_records`, each
+    variable with a mock counts as changed, and as one whose earlier versions cannot be tried.
+    """
 
     def __init__(self, ownership: Ownership) -> None:
+        self.may_read_records = False
         self._ownership = ownership
         self._variables: list[tuple[Place, Look]] = []
         self._first = Version(ownership)
@@ -166,7 +171,11 @@ class SuspectState:
 
     def changed_places(self) -> list[Place]:
         """Return the variables that have had more than one version."""
-        return sorted(self._changed.union(part.place for part in self._first.changed()))
+        changed = self._changed.union(part.place for part in self._first.changed())
+        return sorted(changed | self._with_read_records())
+
+    def _with_read_records(self) -> set[Place]:
+        return self._first.places_of_mocks if self.may_read_records else set()
 
     def _present(self) -> Version:
         version = Version(self._ownership)
@@ -186,7 +195,7 @@ class SuspectState:
         changed = self.changed_places()
         if older_threads(self._ownership):  # Their writes would be lost.
             return changed
-        untried = set(self._missed)
+        untried = self._missed | self._with_read_records()
         with self._kept() as last:
             versions = [last, self._first, *self._later]
             if not all(version.is_complete for version in versions):

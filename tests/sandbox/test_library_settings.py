@@ -9,6 +9,7 @@ import json
 import logging
 import mimetypes
 import re
+import warnings
 from mimetypes import add_type, guess_type
 from unittest.mock import AsyncMock, MagicMock, Mock, create_autospec
 from urllib.parse import urlparse
@@ -26,9 +27,20 @@ from tests.sandbox.test_suspect_state import check_with, is_caught
 
 BRIEF_STEP = 33
 LOG = logging.getLogger(__name__)
+BARE_LOG = logging.Logger("bare")
 FLAGS = Mock()
 FLAGS.beta.is_set = False
 FLAGS.leader.return_value = FLAGS.a
+
+
+def raises_a_warning():
+    try:
+        warnings.warn("old", FutureWarning, stacklevel=1)
+    except FutureWarning:
+        return True
+    return False
+
+
 SETTINGS = {
     "numpy's precision": (
         lambda is_set: np.set_printoptions(precision=2 if is_set else 8),
@@ -53,6 +65,18 @@ SETTINGS = {
     "an inherited level": (
         lambda is_set: logging.getLogger("tests").setLevel(10 if is_set else 0),
         lambda: LOG.isEnabledFor(logging.DEBUG),
+    ),
+    "the level of a logger that no code holds": (
+        lambda is_set: logging.getLogger("unheld").setLevel(10 if is_set else 0),
+        lambda: logging.getLogger("unheld").level == 10,
+    ),
+    "the level of a logger outside the hierarchy": (
+        lambda is_set: BARE_LOG.setLevel(10 if is_set else 0),
+        lambda: BARE_LOG.level == 10,
+    ),
+    "a filter of warnings": (
+        lambda is_set: warnings.simplefilter("error" if is_set else "ignore", FutureWarning),
+        raises_a_warning,
     ),
     "disabled logging": (
         lambda is_set: logging.disable(logging.ERROR if is_set else logging.NOTSET),
@@ -133,6 +157,31 @@ def test_a_mock_that_fails_a_later_call_leaves_no_proof():
     service = Mock()
     service.ping.side_effect = itertools.chain([True] * 50, itertools.repeat(False))
     assert is_caught(lambda step: None, lambda: service.ping("a"))
+
+
+@pytest.mark.parametrize("limit", [50, 10**9])
+def test_a_handler_that_reads_the_record_of_a_mock_has_no_proof(limit):
+    service = Mock()
+    send = create_autospec(lambda text: None)
+    flaky = Mock(side_effect=lambda: flaky.call_count < limit)
+    for write, read in [
+        (service.ping, lambda: service.ping.call_count < limit),
+        (service.ping, lambda: len(service.method_calls) < limit),
+        (send, lambda: len(send.call_args_list) < limit),
+        (abs, lambda: flaky()),  # noqa: PLW0108
+    ]:
+        assert is_caught(write, read, steps=20)
+
+
+@pytest.mark.filterwarnings("ignore::FutureWarning")
+def test_filters_of_warnings_on_which_nothing_depends_keep_the_proof():
+    def write(step):
+        warnings.filterwarnings("ignore", category=BytesWarning)
+        with warnings.catch_warnings():
+            warnings.simplefilter("error")
+            assert raises_a_warning()
+
+    assert check_with(write, lambda: not raises_a_warning(), steps=20).holds
 
 
 def test_a_mock_that_only_answers_and_records_keeps_the_proof():
@@ -217,4 +266,5 @@ def parses(step):
 
 @pytest.mark.parametrize("use", [validates, computes, signs, encodes, logs, parses])
 def test_a_plain_use_keeps_the_proof(use):
+    mimetypes.init()  # If a handler loads them, the tables are too large to be put back.
     assert check_with(use, lambda: True, steps=100).holds

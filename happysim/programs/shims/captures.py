@@ -1,7 +1,7 @@
 """Keeps captured logs, output and warnings private to one run.
 
 Otherwise a test would see what other runs wrote. Lines that only go to a terminal or a file are not
-part of the state; see `sandbox/output.py`.
+part of the state; see `log_records.py`.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 import copy
 import io
 import logging
-import os
 import sys
 import threading
 import warnings
@@ -19,20 +18,16 @@ from functools import partial
 from typing import Any
 
 from happysim.model.note import assumption
-from happysim.programs.frames import logged_stack
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.shims.log_setup import is_called_by_user
 from happysim.programs.shims.time_and_random import ProgramSandbox
-from happysim.sandbox.cpython import ATOMS
-from happysim.sandbox.intercept import here, sandboxed
+from happysim.sandbox.intercept import here
 from happysim.sandbox.output import detach_wrappers, is_in_memory
-from happysim.sandbox.virtual_system import WALL_START
 
 _STREAMS_AND_HOOKS = (
     *((sys, name) for name in ("stdin", "stdout", "stderr", "excepthook", "unraisablehook")),
     (threading, "excepthook"),
 )
-_STAMP = {"created": WALL_START, "msecs": 0, "relativeCreated": 0, "process": 0, "thread": 0}
 _UNHASHED = ("lock", "formatter")
 _SETTINGS = frozenset({"level", "propagate", "disabled", "handlers", "filters"})
 _INSTEAD = {
@@ -119,78 +114,6 @@ def _add_listener(sandbox: ProgramSandbox, handler: logging.Handler) -> None:
         )
 
 
-def _log(sandbox: ProgramSandbox, real: Any, logger: Any, record: Any) -> None:
-    """Log `record`, unless the run is being torn down or is replaying earlier steps.
-
-    A replay does log if the program captures its logs, as with `caplog`.
-    """
-    if sandbox.loop.aborted_by or sandbox.loop.is_over:  # Its threads end by an exception of ours.
-        return
-    error = record.exc_info and record.exc_info[1]
-    if error and record.levelno >= logging.ERROR and logger.name != "asyncio":
-        sandbox.loop.logged.append(logged_stack(str(record.msg), error, sandbox.loop))
-    if sandbox.loop.config.is_test and _reaches_pytest(logger, record):
-        _check_format(record)
-    if sandbox.listeners:
-        vars(record).update(_STAMP)
-    elif logger.name == "asyncio":  # A counterexample shows these; see `Loop.logged`.
-        return
-    if sandbox.listeners or not sandbox.is_replayed:
-        real(logger, record)
-
-
-def _reaches_pytest(logger: Any, record: logging.LogRecord) -> bool:
-    """Return whether pytest captures `record` of `logger`, and no filter can change it before."""
-    if logger.disabled or logger.filters:
-        return False
-    handlers = list(logger.handlers)
-    while logger.propagate and logger.parent is not None:
-        logger = logger.parent
-        handlers += logger.handlers
-    if any(handler.filters for handler in handlers):
-        return False
-    capturing = (handler for handler in handlers if type(handler).__name__ == "LogCaptureHandler")
-    return any(handler.level <= record.levelno for handler in capturing)
-
-
-def _check_format(record: logging.LogRecord) -> None:
-    """Raise if the message of `record` does not fit its arguments, as pytest's handler does.
-
-    It calls none of the user's code, which is not scheduled inside logging.
-    """
-    if type(record.msg) is not str or type(record) is not logging.LogRecord:
-        return
-    arguments = record.args
-    plain = copy.copy(record)
-    if type(arguments) is tuple:
-        plain.args = tuple(map(_as_atom, arguments))
-    elif type(arguments) is dict:
-        plain.args = {key: _as_atom(value) for key, value in arguments.items()}
-    else:
-        return
-    plain.getMessage()
-
-
-def _as_atom(value: object) -> object:
-    return value if type(value) in ATOMS else 0  # Each conversion accepts an integer.
-
-
-def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> Any:
-    """Pass the log `record` to `handler`, unless the run collects it as its own output.
-
-    In a replay of earlier steps, only the handlers that the program can read get it.
-    """
-    if handler not in sandbox.listeners and sandbox.output.takes(handler, record):
-        if isinstance(handler, logging.FileHandler):
-            path = sandboxed(None, os.path.realpath, handler.baseFilename)
-            sandbox.loop.config.notes.log_files.add(path)
-        return True
-    if not sandbox.listeners or handler in sandbox.listeners:
-        return real(handler, record)
-    # Pass a copy, because formatting modifies the record.
-    return not sandbox.is_replayed and real(handler, copy.copy(record))
-
-
 def _set_attribute(sandbox: ProgramSandbox, real: Any, logger: Any, name: str, value: Any) -> None:
     if name in _SETTINGS and name in vars(logger) and is_called_by_user():
         sandbox.patches.follow(logger, name)
@@ -230,9 +153,7 @@ def _catch_warnings(sandbox: ProgramSandbox, real: Any, catcher: Any) -> Any:
 
 
 SHIMS: dict[str, Callable[..., Any]] = {
-    "logging:Handler.handle": _handle,
     "logging:Logger.addHandler": _add_handler,
-    "logging:Logger.handle": _log,
     "logging:Logger.removeHandler": partial(_change_list, "handlers"),
     "logging:Filterer.addFilter": partial(_change_list, "filters"),
     "logging:Filterer.removeFilter": partial(_change_list, "filters"),

@@ -17,6 +17,7 @@ from happysim.programs.shims import (
     captures,
     compression,
     exit_callbacks,
+    log_records,
     multiprocess,
     pickled_sets,
     process_settings,
@@ -60,6 +61,7 @@ _SHIMS: dict[str, Mapping[str, Shim]] = {
     "asyncio": {
         **sockets.SHIMS,
         **captures.SHIMS,
+        **log_records.SHIMS,
         **exit_callbacks.SHIMS,
         "os:_Environ.__setitem__": patches.change_variable,
         "os:_Environ.__delitem__": patches.change_variable,

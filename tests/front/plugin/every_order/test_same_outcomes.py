@@ -177,6 +177,48 @@ class Guarded:
 def test_failed_such_a_message_lacks_an_argument():
     logging.getLogger("app").warning("%r on %s", Guarded())
 
+def test_failed_an_argument_is_not_a_number():
+    logging.getLogger("app").warning("%d items", [1])
+
+class Unnamed:
+    def __repr__(self):
+        return self.name
+
+def test_failed_an_argument_cannot_be_shown():
+    logging.getLogger("app").warning("%r", Unnamed())
+
+@pytest.fixture
+def filtered():
+    log = logging.getLogger("filtered")
+    yield log
+    log.filters.clear()
+
+def test_failed_a_filter_keeps_such_a_message(filtered):
+    filtered.addFilter(lambda record: True)
+    filtered.warning("%d items", "three")
+
+def test_passed_a_filter_drops_such_a_message(filtered):
+    filtered.addFilter(lambda record: False)
+    filtered.warning("%r", Unnamed())
+
+def test_failed_a_filter_spoils_the_message(filtered):
+    def redact(record):
+        record.args = tuple(map(str, record.args))
+        return True
+    filtered.addFilter(redact)
+    filtered.warning("%d items", 3)
+
+def test_passed_a_filter_of_the_console_is_called(filtered):
+    seen = []
+    console = logging.StreamHandler(sys.stderr)
+    console.addFilter(lambda record: seen.append(record.msg))
+    filtered.addHandler(console)
+    try:
+        filtered.warning("once")
+    finally:
+        filtered.removeHandler(console)
+    assert seen == ["once"]
+
 def test_passed_an_argument_takes_a_lock():
     guarded = Guarded()
     def hold():
