@@ -38,8 +38,8 @@ IDLE_HOURS = "idle hours"
 # before each line of a thread, which end their runs, and those with several preempted threads.
 BETWEEN_CALLBACKS = "between callbacks"
 EVERY_LINE = "every line"
-TWO_PREEMPTIONS = "two preemptions"
-FINER_STATES = frozenset({BETWEEN_CALLBACKS, EVERY_LINE, TWO_PREEMPTIONS})
+SEVERAL_PREEMPTIONS = "several preemptions"
+FINER_STATES = frozenset({BETWEEN_CALLBACKS, EVERY_LINE, SEVERAL_PREEMPTIONS})
 FINER_OPTIONS = (
     BETWEEN_CALLBACKS,
     CUTS,
@@ -51,7 +51,7 @@ FINER_OPTIONS = (
     PREEMPTIONS,
     SET_ORDERS,
     TIMES,
-    TWO_PREEMPTIONS,
+    SEVERAL_PREEMPTIONS,
 )
 # No search tries all that these stand for.
 ONLY_SAMPLED = frozenset({DRAWS, SET_ORDERS, TIMES})

@@ -15,7 +15,7 @@ from happysim.model.program_form import (
     CUTS,
     FINER_STEPS,
     PREEMPTIONS,
-    TWO_PREEMPTIONS,
+    SEVERAL_PREEMPTIONS,
 )
 from happysim.model.raised import Tolerated
 from happysim.model.site import OLD_NAMES, OLD_PACE, RAISES_IF_ENDLESS, TOLERATED
@@ -190,7 +190,7 @@ def _with_finer_steps(config: ProgramConfig) -> ProgramConfig:
     ones: dict[str, Any] = dict.fromkeys(
         config.left_out.intersection(options, (CUTS, PREEMPTIONS)), 1
     )
-    if PREEMPTIONS in ones and TWO_PREEMPTIONS in options:
+    if PREEMPTIONS in ones and SEVERAL_PREEMPTIONS in options:
         ones[PREEMPTIONS] = 3  # The last one only stops a thread for the invariants.
     if BETWEEN_CALLBACKS in config.left_out.intersection(options):
         ones["between_callbacks"] = True

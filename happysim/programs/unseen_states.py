@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from happysim.model.note import assumption
-from happysim.model.program_form import BETWEEN_CALLBACKS, PREEMPTIONS, TWO_PREEMPTIONS, Untried
+from happysim.model.program_form import BETWEEN_CALLBACKS, PREEMPTIONS, SEVERAL_PREEMPTIONS, Untried
 from happysim.programs.config import ProgramConfig
 
 # In `VerdictNotes.facts`: the program has run an event loop from a plain function.
@@ -16,7 +16,7 @@ _BETWEEN_CALLBACKS = assumption(
 _BETWEEN_LINES = assumption(
     "properties saw no state in which a thread was preempted",
     "no states between lines",
-    detail=Untried(TWO_PREEMPTIONS),
+    detail=Untried(SEVERAL_PREEMPTIONS),
 )
 
 

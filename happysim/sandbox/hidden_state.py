@@ -268,9 +268,7 @@ class HiddenState:
             self._of_libraries[key] = look
             self.library_places.add(place)
             if not self._is_allowed(place):
-                # Nearly all handlers would be slowed if those of Python were compared at each call.
-                is_standard = self.ownership.of_module(place.owner) is Owner.PYTHON
-                self.suspects.add(place, look, is_of_library=not is_standard)
+                self.suspects.add(place, look, is_of_library=True)
 
     def _arm(self) -> None:
         """Begin to compare the new variables after each call, and the opaque objects in them."""

@@ -7,7 +7,7 @@ if it needs two threads halfway at once, as two threads in one critical section 
 
 from __future__ import annotations
 
-from happysim.model.program_form import TWO_PREEMPTIONS
+from happysim.model.program_form import SEVERAL_PREEMPTIONS
 from happysim.spec.finer_scenario import finer_options, preemptions_in
 from happysim.spec.property import Property, Sort
 from happysim.worlds.world import World
@@ -15,7 +15,7 @@ from happysim.worlds.world import World
 
 def may_see_half_made_updates(prop: Property) -> bool:
     """Return whether `prop` is an invariant in the search with several preempted threads."""
-    return prop.sort is Sort.ALWAYS and TWO_PREEMPTIONS in finer_options(prop.scenario)
+    return prop.sort is Sort.ALWAYS and SEVERAL_PREEMPTIONS in finer_options(prop.scenario)
 
 
 def is_half_made(invariant: Property, before: World, after: World) -> bool:

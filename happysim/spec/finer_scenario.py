@@ -16,7 +16,7 @@ from happysim.model.program_form import (
     EVERY_LINE,
     PREEMPTIONS,
     SEARCHED,
-    TWO_PREEMPTIONS,
+    SEVERAL_PREEMPTIONS,
     finer_steps,
 )
 from happysim.model.program_node import Preemptions, is_program
@@ -87,7 +87,7 @@ def is_between_lines(scenario: Scenario, world: Any) -> bool:
     The searches of `finer_states.py` show such states anyway.
     """
     options = finer_options(scenario)
-    if PREEMPTIONS not in options or EVERY_LINE in options or TWO_PREEMPTIONS in options:
+    if PREEMPTIONS not in options or EVERY_LINE in options or SEVERAL_PREEMPTIONS in options:
         return False
     return any(node.happysim_is_between_lines() for node in _programs_in(world))
 

@@ -1,6 +1,7 @@
 """A handler that depends on a setting of a published library has no proof. Plain uses keep it."""
 
 import base64
+import calendar
 import contextlib
 import contextvars
 import copy
@@ -81,6 +82,10 @@ SETTINGS = {
     "disabled logging": (
         lambda is_set: logging.disable(logging.ERROR if is_set else logging.NOTSET),
         lambda: not LOG.isEnabledFor(logging.ERROR),
+    ),
+    "a global of the standard library": (
+        lambda is_set: calendar.setfirstweekday(calendar.SUNDAY if is_set else calendar.MONDAY),
+        lambda: calendar.firstweekday() == calendar.SUNDAY,
     ),
     "a mock's result": (
         lambda is_set: setattr(FLAGS.gamma, "return_value", is_set),

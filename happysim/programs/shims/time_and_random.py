@@ -114,8 +114,8 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         # The draws of the current step, if they are recorded by their sites.
         self._step_draws: StepDraws | None = None
         self.uniques_of: dict[int, int] = {}
-        # The objects whose `id` the program has asked for, in order.
-        self.identified: list[Any] = []
+        # The objects whose `id` the program has asked for, in order, and whether each is weak.
+        self.identified: list[tuple[object, bool]] = []
         # The real ids that were stored before the program began, as the keys of a registry are.
         self.stored_ids: Container[int] = ()
         # For the client history: the clients that have an open call, and the events of this step.
@@ -305,6 +305,11 @@ def program_id(thing: object) -> int:
         is_real |= not is_isolated(getattr(type(thing).__repr__, "__module__", "builtins"))
     if is_real or not isinstance(sandbox, ProgramSandbox) or id(thing) in sandbox.stored_ids:
         return id(thing)
-    if not any(each is thing for each in sandbox.identified):
-        sandbox.identified.append(thing)
-    return next(at for at, each in enumerate(sandbox.identified, 1) if each is thing)
+    # An `id` must not keep its object alive. Python reuses an object's plain weak reference.
+    is_weak = type(thing).__weakrefoffset__ != 0
+    held = ref(thing) if is_weak else thing
+    for number, (other, is_other_weak) in enumerate(sandbox.identified, 1):
+        if other is held and is_other_weak is is_weak:
+            return number
+    sandbox.identified.append((held, is_weak))
+    return len(sandbox.identified)

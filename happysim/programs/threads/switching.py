@@ -30,7 +30,7 @@ from happysim.model.program_form import (
     EVERY_LINE,
     INSIDE_LINES,
     PREEMPTIONS,
-    TWO_PREEMPTIONS,
+    SEVERAL_PREEMPTIONS,
     Untried,
 )
 from happysim.model.program_node import NO_PREEMPTIONS, Preemptions
@@ -198,7 +198,7 @@ class ThreadScheduler:
         if not self._is_by_default:
             return False
         options = self.loop.config.finer_options
-        return EVERY_LINE in options or (TWO_PREEMPTIONS in options and self.preemptions > 0)
+        return EVERY_LINE in options or (SEVERAL_PREEMPTIONS in options and self.preemptions > 0)
 
     def of(self, face: threading.Thread) -> ProgramThread | None:
         """Return the live `ProgramThread` whose `threading.Thread` object is `face`, or None."""

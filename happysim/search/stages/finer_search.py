@@ -16,8 +16,8 @@ from happysim.model.program_form import (
     ONLY_SAMPLED,
     PREEMPTIONS,
     SET_ORDERS,
+    SEVERAL_PREEMPTIONS,
     TIMES,
-    TWO_PREEMPTIONS,
     Untried,
 )
 from happysim.sandbox.watchdog import Hang, Stall
@@ -43,7 +43,7 @@ FIRST_IS_COMPLETE = "first search is complete"
 _NAMES = {
     BETWEEN_CALLBACKS: "states between callbacks",
     PREEMPTIONS: "a preemption",
-    TWO_PREEMPTIONS: "a second preemption",
+    SEVERAL_PREEMPTIONS: "several preemptions",
     INSIDE_LINES: "a preemption inside a line",
     CUTS: "a partial read",
     FILE_CHANGES: "a crash among file changes",
@@ -163,7 +163,7 @@ class FinerSearch:
             second = self.report(search, progress)
             endless = endless_run(second, self._own_bounds, search)
         except HappysimError as error:
-            if isinstance(error, PropertyError) and TWO_PREEMPTIONS in self._options:
+            if isinstance(error, PropertyError) and SEVERAL_PREEMPTIONS in self._options:
                 raise  # It may have read a half-made update; see `finer_states.py`.
             return self._with_doubt(str(error).partition("\n")[0])
         if second.worlds and not finer_options_in(self._scenario.tables):

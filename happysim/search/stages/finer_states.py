@@ -15,7 +15,7 @@ from happysim.model.note import info
 from happysim.model.program_form import (
     BETWEEN_CALLBACKS,
     EVERY_LINE,
-    TWO_PREEMPTIONS,
+    SEVERAL_PREEMPTIONS,
     Untried,
 )
 from happysim.search.checked_search import Progress
@@ -45,8 +45,8 @@ _MAY_BE_BRIEF = info(
     "if the goal is met only at an await that takes no time, pass between_callbacks=True to program"
 )
 _IS_PREEMPTED = info(
-    "no thread alone violates this invariant between two lines, so it was checked there too; if it "
-    "need not hold while a thread is preempted, pass preemptions=0 to program"
+    "this invariant was also checked while threads were preempted between two lines; if it need "
+    "not hold then, pass preemptions=0 to program"
 )
 
 
@@ -81,7 +81,7 @@ def with_finer_states_tried(
         report = searches.between_callbacks(report)
         missed = (prop for prop, verdict in report.verdicts.items() if _misses_goal(verdict))
         report = report.with_notes((prop, _MAY_BE_BRIEF) for prop in missed)
-    if TWO_PREEMPTIONS in untried:
+    if SEVERAL_PREEMPTIONS in untried:
         invariants = (prop for prop in report.verdicts if prop.sort is Sort.ALWAYS)
         report = searches.between_lines(report, [p for p in invariants if not report[p].broken])
     return report
@@ -127,7 +127,7 @@ class _Searches(NamedTuple):
         """
         bounds = self.limits.bounds
         if not properties or report.stopped is not None or is_final(report, bounds):
-            return without_search(report, properties, [TWO_PREEMPTIONS], bounds)
+            return without_search(report, properties, [SEVERAL_PREEMPTIONS], bounds)
         try:
             after, unbroken = self._alone(report, properties)
             return self._together(after, unbroken) if unbroken else after
@@ -153,13 +153,13 @@ class _Searches(NamedTuple):
         others = [prop for prop in properties if prop not in unbroken]
         report = as_samples(report, others, FALSE_HALFWAY, bounds)
         if lines.stopped is not None:
-            return without_search(report, unbroken, [TWO_PREEMPTIONS], bounds), []
+            return without_search(report, unbroken, [SEVERAL_PREEMPTIONS], bounds), []
         unproved = [prop for prop in unbroken if not lines[finer.copies[prop]].holds]
-        return without_search(report, unproved, [TWO_PREEMPTIONS], bounds), unbroken
+        return without_search(report, unproved, [SEVERAL_PREEMPTIONS], bounds), unbroken
 
     def _together(self, report: Report, properties: Sequence[Property]) -> Report:
         """Return `report` after a search of the runs in which several threads are preempted."""
-        finer = self._search(report, properties, [*self.steps, TWO_PREEMPTIONS])
+        finer = self._search(report, properties, [*self.steps, SEVERAL_PREEMPTIONS])
         joined = finer.joined_report(self.search, self.progress)
         found = [prop for prop in properties if joined[prop].broken]
         return joined.with_notes((prop, _IS_PREEMPTED) for prop in found)

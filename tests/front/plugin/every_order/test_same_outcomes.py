@@ -12,7 +12,7 @@ import pytest
 pytest_plugins = ["pytester"]
 
 HEADER = """
-import asyncio, logging, os, socket, subprocess, sys, threading, unittest, warnings
+import asyncio, logging, os, socket, subprocess, sys, threading, unittest, warnings, weakref
 import pytest
 from hypothesis import assume, event, given, note, reject, settings, target, strategies as st
 
@@ -251,6 +251,13 @@ async def test_passed_its_error_is_caught():
     with pytest.raises(TypeError):
         logging.getLogger("app").error("%s on %s", "job")
     await asyncio.gather(asyncio.to_thread(int), asyncio.to_thread(int))
+
+def test_passed_an_id_keeps_no_object_alive():
+    guarded = Guarded()
+    alive = weakref.ref(guarded)
+    assert len({id(guarded), id(guarded), id(alive), id(None)}) == 3
+    del guarded
+    assert alive() is None
 
 class Noisy:
     def __init__(self, kind):
