@@ -50,8 +50,8 @@ FINER_OPTIONS = (
     INSIDE_LINES,
     PREEMPTIONS,
     SET_ORDERS,
-    TIMES,
     SEVERAL_PREEMPTIONS,
+    TIMES,
 )
 # No search tries all that these stand for.
 ONLY_SAMPLED = frozenset({DRAWS, SET_ORDERS, TIMES})

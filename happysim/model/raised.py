@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import os
 import re
 import traceback
 from collections.abc import Iterable
@@ -18,6 +19,8 @@ from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 _USER = Owner.USER
 # At most this many exceptions of a chain, and of a group, are shown.
 _CAUSES_MAX = 5
+# Whether a formatter of this file is in a traceback depends on pytest's terminal.
+_PYTEST_LOGS = f"_pytest{os.sep}logging.py"
 
 
 class AfterRaise(enum.Enum):
@@ -147,7 +150,7 @@ class Raised(NamedTuple):
         for line in reversed(stacks[0].lines):
             if line.file == self.line.file:
                 break
-            if owner_of_file(line.file) is Owner.LIBRARY:
+            if owner_of_file(line.file) is Owner.LIBRARY and not line.file.endswith(_PYTEST_LOGS):
                 return line
         return None
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import gc
-import logging
 import os
 import re
 import sys
@@ -25,6 +24,11 @@ from happysim.sandbox.rejecting_sandbox import is_free, is_free_module
 _USER, _LIBRARY = Owner.USER, Owner.LIBRARY
 # The module that calls into a program.
 _RUNNER = "happysim.programs.states.instance"
+# The module that formats a log record for a counterexample, which is no part of a run.
+_SHOWS_RECORDS = "happysim.sandbox.log_text"
+_LOGGERS = ("logging", "loguru", "structlog")
+# The functions that are scheduled although a logger has called them. The last is a shim.
+_CALLED_BACK = frozenset({"__repr__", "__str__", "__format__", "filter", "_acquire_handler"})
 _BELOW_DRIVERS = sys.stdlib_module_names | {"happysim"}
 # Caches for walks up the stack: the modules whose frames `is_aside` and `outer_callers` skip.
 _SCHEDULED_MODULES: set[object] = set()
@@ -95,41 +99,40 @@ def callers() -> Iterator[FrameType]:
 def is_aside(is_write: bool = False) -> bool:
     """Return True if the caller is code that is not scheduled, such as logging or an import.
 
-    `is_write` says that it would change a real file.
+    A filter or a `__repr__` that logging calls is scheduled, as it would be before that call.
+    `is_write` says that the caller would change a real file.
     """
     # This runs at every switch point, so it does not use `callers`, and skips most frames.
-    frame: FrameType | None = sys._getframe(1)
+    innermost = sys._getframe(1)
+    frame: FrameType | None = innermost
     has_hooks = len(gc.callbacks) > gc.callbacks.count(ON_COLLECTION)
     skipped = () if has_hooks else _SCHEDULED_MODULES
-    is_in_message = False
     while frame is not None:
         module = frame.f_globals.get("__name__")
         if module not in skipped:
             if module == _RUNNER:
                 break
-            if is_free(frame, is_write) and not _runs_a_file(frame):
-                is_in_message |= _is_scheduled_message(frame)
-                if not (is_in_message and _passes_record_on(frame)):
-                    return True
+            if module == _SHOWS_RECORDS:
+                return True
+            is_exempt = is_free(frame, is_write) and not _runs_a_file(frame)
+            if is_exempt and not _calls_back(frame, innermost):
+                return True
             if not is_free_module(module):
                 _SCHEDULED_MODULES.add(module)
         frame = frame.f_back
     return False
 
 
-def scheduled_message(record: logging.LogRecord) -> str:
-    """Return the message of `record`. The code of its arguments is scheduled, as in an f-string."""
-    return record.getMessage()
-
-
-def _is_scheduled_message(frame: FrameType) -> bool:
-    return frame.f_back is not None and frame.f_back.f_code is scheduled_message.__code__
-
-
-def _passes_record_on(frame: FrameType) -> bool:
-    """Return whether `frame` is of `logging`, but not of a handler, which holds a real lock."""
-    is_of_logging = frame.f_globals.get("__name__") == "logging"
-    return is_of_logging and "Handler." not in frame.f_code.co_qualname
+def _calls_back(outer: FrameType, innermost: FrameType) -> bool:
+    """Return whether `outer` is a logger's frame, with a scheduled function up to `innermost`."""
+    if package_of(outer) not in _LOGGERS:
+        return False
+    frame: FrameType | None = innermost
+    while frame is not None:
+        if frame.f_code.co_name in _CALLED_BACK:
+            return True
+        frame = None if frame is outer else frame.f_back
+    return False
 
 
 def _runs_a_file(frame: FrameType) -> bool:

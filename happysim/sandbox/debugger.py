@@ -32,8 +32,8 @@ class _Prompt:
     seconds = 0.0
     # Set by a replay. It is called at each breakpoint, and returns whether to stop there.
     may_stop: Callable[[], bool] | None = None
-    # Whether a replay has taken over the output of the user's code.
-    is_replay = False
+    # Set by a replay, which takes over the user's output: whether it is recording a step.
+    is_recording: Callable[[], bool] = bool
     # Set by a live progress line: a context manager that hides that line during the prompt.
     free_terminal: Callable[[], AbstractContextManager[object]] = nullcontext
 

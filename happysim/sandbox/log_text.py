@@ -10,7 +10,11 @@ _FORMAT = logging.Formatter("%(levelname)s %(name)s: %(message)s")
 
 def formatted(record: logging.LogRecord) -> str:
     """Return `record` as a line, without its time."""
+    shown = copy.copy(record)
+    if "message" in vars(record):  # A handler has formatted it, and a `__str__` may have effects.
+        shown.msg = record.message
+        shown.args = None
     try:
-        return f"{_FORMAT.format(copy.copy(record))}\n"
+        return f"{_FORMAT.format(shown)}\n"
     except Exception as error:  # `logging` does not raise this to its caller either.
         return f"{record.levelname} {record.name}: cannot format {record.msg!r}: {error}\n"

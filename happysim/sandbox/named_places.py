@@ -90,7 +90,8 @@ class Walk:
     It skips the classes and functions that are `known`. It `has_lookups` if that code may get a
     function by a computed name, or from an object that cannot be inspected. Its
     `library_places` are the globals that it names in a library's module, and its `libraries` are
-    the top-level packages of all such code. `users_names` are all names in the user's code.
+    the top-level packages of all such code. `users_names` are all names in the user's code, and the
+    packages of the modules and functions that those stand for.
     """
 
     def __init__(self, ownership: Ownership, known: Container[Any] = ()) -> None:
@@ -198,7 +199,7 @@ class Walk:
         names = names_in(function.__code__)
         is_users = self._ownership.of_module(function.__module__) is Owner.USER
         if is_users:
-            self.users_names |= names
+            self.users_names |= names | _packages_of(values)
         for value in values:
             self._add_special_attributes(value, function.__code__)
             if type(value) is ModuleType and self._notes_library(vars(value).get("__name__")):
@@ -207,6 +208,13 @@ class Walk:
                 self.library_places |= places
                 self.libraries.update(place.owner.partition(".")[0] for place in places)
         return values
+
+
+def _packages_of(values: list[Any]) -> set[str]:
+    """Return the top-level packages of the modules and functions among `values`."""
+    spaces = [vars(value) for value in values if type(value) is ModuleType]
+    spaces += [value.__globals__ for value in values if type(value) is FunctionType]
+    return {str(space.get("__name__")).partition(".")[0] for space in spaces}
 
 
 def _may_hold_functions(opaque: object, ownership: Ownership) -> bool:

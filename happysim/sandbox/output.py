@@ -39,7 +39,7 @@ class Output:
     @property
     def is_muted(self) -> bool:
         """Whether log records are not written out."""
-        return not (self.is_shown or PROMPT.is_replay or _is_debugged())
+        return not (self.is_shown or PROMPT.is_recording() or _is_debugged())
 
     def take(self, record: logging.LogRecord) -> None:
         """Discard or collect `record`, once for all its handlers."""

@@ -27,18 +27,13 @@ _SETTINGS_OF_LOGS = ("structlog._config", "structlog.contextvars", "structlog.th
 _OF_MOCKS = ("__", "_mock_", "_spec_", "_is_coroutine", "method_calls")
 LOG_LEVELS = Place("logging", "levels", "the levels of loggers")
 _WARNING_FILTERS = Place("warnings", "filters", "the filters of `warnings`")
-_SETTERS_OF_LEVELS = frozenset({"setLevel", "disable", "basicConfig"})
-_SETTERS_OF_FILTERS = frozenset({"simplefilter", "filterwarnings", "resetwarnings"})
 _RECORDS_OF_MOCKS = frozenset(
     {"called", "call_count", "call_args", "call_args_list", "mock_calls", "method_calls"}
     | {"await_count", "await_args", "await_args_list"}
-)
-_ASSERTIONS_OF_MOCKS = (
-    "assert_any_",
-    "assert_awaited",
-    "assert_called",
-    "assert_has_",
-    "assert_not_",
+    | {"assert_called", "assert_called_once", "assert_called_with", "assert_called_once_with"}
+    | {"assert_any_call", "assert_has_calls", "assert_not_called"}
+    | {"assert_awaited", "assert_awaited_once", "assert_awaited_with", "assert_awaited_once_with"}
+    | {"assert_any_await", "assert_has_awaits", "assert_not_awaited"}
 )
 
 
@@ -54,18 +49,18 @@ class Setting:
 
 
 def settings_changed_by(names: Set[str]) -> Places:
-    """Return the settings that code with `names` may change."""
+    """Return the settings of the packages among `names`, which their users may change."""
     found: Places = {}
-    if not _SETTERS_OF_LEVELS.isdisjoint(names):
+    if "logging" in names:
         found[LOG_LEVELS] = LEVELS_OF_LOGGERS
-    if not _SETTERS_OF_FILTERS.isdisjoint(names):
+    if "warnings" in names or "_py_warnings" in names:
         found[_WARNING_FILTERS] = Setting(_warning_filters, _restore_warning_filters)
     return found
 
 
 def may_read_records(names: Set[str]) -> bool:
     """Return whether code with `names` may read the calls that a mock has recorded."""
-    return any(name in _RECORDS_OF_MOCKS or name.startswith(_ASSERTIONS_OF_MOCKS) for name in names)
+    return not _RECORDS_OF_MOCKS.isdisjoint(names)
 
 
 def is_outside_runs(module: object) -> bool:

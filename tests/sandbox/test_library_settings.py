@@ -14,6 +14,7 @@ import warnings
 from mimetypes import add_type, guess_type
 from unittest.mock import AsyncMock, MagicMock, Mock, create_autospec
 from urllib.parse import urlparse
+from warnings import simplefilter as set_filter
 
 import numpy as np
 import pydantic
@@ -78,6 +79,14 @@ SETTINGS = {
     "a filter of warnings": (
         lambda is_set: warnings.simplefilter("error" if is_set else "ignore", FutureWarning),
         raises_a_warning,
+    ),
+    "a filter of warnings, under another name": (
+        lambda is_set: set_filter("error" if is_set else "ignore", FutureWarning),
+        raises_a_warning,
+    ),
+    "a disabled logger": (
+        lambda is_set: setattr(logging.getLogger("unheld"), "disabled", is_set),
+        lambda: logging.getLogger("unheld").disabled,
     ),
     "disabled logging": (
         lambda is_set: logging.disable(logging.ERROR if is_set else logging.NOTSET),

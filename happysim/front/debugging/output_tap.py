@@ -32,7 +32,7 @@ class OutputTap:
         self.was_used = False
         self._chunks: dict[int, list[Written]] = defaultdict(list)
         self._step: int | None = None
-        self._is_entered = self._is_logging = self._shows_all_levels = False
+        self._is_entered = self._shows_all_levels = False
         self._stops = self._echoes = False
         self._undo = ExitStack()
 
@@ -47,7 +47,7 @@ class OutputTap:
             (sys, "stderr", _Stream(self, "stderr", sys.stderr)),
             (logging.Logger, "callHandlers", call_handlers),
             (PROMPT, "may_stop", self._may_stop),
-            (PROMPT, "is_replay", True),
+            (PROMPT, "is_recording", lambda: self.is_recording),
             (self, "_is_entered", True),
         ):
             self._undo.enter_context(overriding(owner, name, value))
@@ -115,7 +115,7 @@ class OutputTap:
         if not self._applies:
             return True
         self.was_used = True
-        if self._is_logging or not self.is_recording or not text:
+        if not self.is_recording or not text or _is_in_log_handler():
             return False
         chunks = self._chunks[self._step or 0]
         if chunks and chunks[-1].stream == stream:
@@ -133,13 +133,22 @@ class OutputTap:
             return
         if is_extra and owner_of_file(record.pathname) is not Owner.USER:
             return
+        # A log file gets each record once. A program sees to that itself, in `log_records.py`.
+        if not is_extra and (self.is_recording or hasattr(here.sandbox, "listeners")):
+            _call_handlers(real, logger, record)
         text = formatted(record) if self.is_recording else ""
         if self.passes("log", text):
             sandboxed(None, sys.stderr.write, text)
-        # A log file gets each record once. A program that reads its own log needs all of them.
-        if not is_extra and (self.is_recording or getattr(here.sandbox, "listeners", None)):
-            with overriding(self, "_is_logging", True):
-                real(logger, record)
+
+
+def _call_handlers(real: Any, logger: logging.Logger, record: logging.LogRecord) -> None:
+    real(logger, record)
+
+
+def _is_in_log_handler() -> bool:
+    """Return whether this thread is inside `_call_handlers`, where another one may have paused."""
+    callers = traceback.walk_stack(sys._getframe())
+    return any(frame.f_code is _call_handlers.__code__ for frame, _ in callers)
 
 
 @contextmanager

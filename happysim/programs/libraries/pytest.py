@@ -66,6 +66,7 @@ DECLARED = [
         fingerprint_rules={
             "_pytest.capture.EncodedFile": constant,
             "_pytest.fixtures.FixtureRequest": constant,
+            "_pytest.logging.DatetimeFormatter": constant,
             "_pytest.logging.LogCaptureFixture": constant,
             "_pytest.monkeypatch.MonkeyPatch": constant,
         },

@@ -49,9 +49,22 @@ def isolate_fixture(sandbox: ProgramSandbox, fixture: Any) -> None:
 
 def storing_handlers() -> list[logging.Handler]:
     """Return the installed log handlers that keep records in a list, a deque or a `StringIO`."""
-    loggers = [logging.root, *logging.root.manager.loggerDict.values()]
-    handlers = (handler for logger in loggers for handler in getattr(logger, "handlers", ()))
-    return list(dict.fromkeys(filter(_stores_records, handlers)))
+    return list(filter(_stores_records, _installed_handlers()))
+
+
+def installed_filters() -> tuple[Any, ...]:
+    """Return the filters of all loggers and their handlers. Any log call may reach them."""
+    owners = (*_loggers(), *_installed_handlers())
+    return tuple(found for owner in owners for found in owner.filters)
+
+
+def _loggers() -> list[logging.Logger]:
+    named = logging.root.manager.loggerDict.values()
+    return [logging.root, *(logger for logger in named if isinstance(logger, logging.Logger))]
+
+
+def _installed_handlers() -> list[logging.Handler]:
+    return list(dict.fromkeys(handler for logger in _loggers() for handler in logger.handlers))
 
 
 def _stores_records(handler: logging.Handler) -> bool:

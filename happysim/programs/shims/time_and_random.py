@@ -108,8 +108,8 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         self.patches = Patches()
         # The handlers of `logging` that store the run's records where the program can read them.
         self.listeners: list[Any] = []
-        # The log records whose message has been formatted, which is done once for all handlers.
-        self.formatted_records: WeakSet[Any] = WeakSet()
+        # The log records of a test, which pytest would keep alive.
+        self.kept_records: list[Any] = []
         self.uniques = self.wide_draws = self._step_seed = 0
         # The draws of the current step, if they are recorded by their sites.
         self._step_draws: StepDraws | None = None

@@ -50,6 +50,7 @@ from happysim.programs.heap.real_times import RealTimes
 from happysim.programs.heap.thread_data import ThreadData, rewind_named
 from happysim.programs.net import hidden_mocks
 from happysim.programs.shims import repeatable
+from happysim.programs.shims.captures import installed_filters
 from happysim.programs.shims.files.preopened import FILE_TYPES, Preopened
 from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import program_id
@@ -103,6 +104,7 @@ class Isolation:
             getattr(config.target, "__name__", "app"): config.target,
             "arguments": self.arguments,
             "patches": tuple(patched_values()),
+            "log filters": installed_filters(),
             "submit": config.submission and config.submission.submit,
         }
         self._roots = roots

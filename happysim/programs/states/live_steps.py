@@ -137,7 +137,7 @@ class LiveSteps:
             except StartAgain:
                 continue
             except Diverged as error:
-                raise self._cache.divergence(str(error)) from None
+                raise self._cache.divergence(error.args[0]) from None
 
     def instance_at(self, local: LocalState) -> Instance:
         """Return an instance in the state `local`, for a property to read."""

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple, NoReturn, cast
 
 from happysim.content.value_diff import common_length
 from happysim.errors import HappysimError
+from happysim.model.note import unexplored
 from happysim.programs.caught_assertions import caught_assertion
 from happysim.programs.errors import StartAgain
 from happysim.programs.internal_errors import own_error, rejection
@@ -111,7 +112,7 @@ def replay(instance: Instance, path: Sequence[Move]) -> None:
         scheduler = recorder(instance, move.answers) if move.answers else never
         error = happen(instance, move.step_input, scheduler)
         if error is not None or move.error is not None:
-            _compare(instance, "it raised", [_described(move.error)], [_described(error)])
+            _compare_errors(instance, move.error, error)
             break
         if move.answers:
             scheduler.check_all_asked()
@@ -143,7 +144,7 @@ def catch_up(
     except (StartAgain, Diverged) as error:
         instance.discard()
         if type(error) is Diverged:
-            raise divergence(str(error)) from None
+            raise divergence(error.args[0]) from None
         return False
     return True
 
@@ -159,6 +160,16 @@ def _compare_waits(instance: Instance, local: LocalState) -> None:
         _diverged(instance, f"it waited for {one} in one run, and for {other} in the other")
     if instance.is_done != local.is_done:
         _diverged(instance, "it ended in one run, and not in the other")
+
+
+def _compare_errors(
+    instance: Instance, recorded: Exception | None, found: Exception | None
+) -> None:
+    one = _described(recorded)
+    other = _described(found)
+    if one != other:
+        # A failure has been seen, so a search that does not meet it again is no pass.
+        _diverged(instance, unexplored(f"it raised {one} in one run, and {other} in the other"))
 
 
 def _described(error: Exception | None) -> str:

@@ -15,6 +15,7 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from happysim.errors import HappysimError
+from happysim.model.note import NoteKind, doubt, kind_of, unexplored
 from happysim.model.program_control import ProgramEffort, RunsDiffer, SimulatedCost, WrongMerge
 from happysim.model.program_form import PREEMPTIONS
 from happysim.programs.config import ProgramConfig
@@ -164,7 +165,7 @@ class TransitionCache:
             except StartAgain:
                 continue
             except Diverged as error:
-                raise self.divergence(str(error)) from None
+                raise self.divergence(error.args[0]) from None
 
     def _attempt(
         self, local: LocalState, step_input: tuple[Any, ...], answers: list[Answer], live: Scheduler
@@ -349,6 +350,11 @@ class TransitionCache:
         """
         self.why_unmerged, self._may_merge = "", False
         self._note_unmerged(f"has state that its fingerprint misses ({why})")
+        if kind_of(why) is NoteKind.UNEXPLORED:
+            text = f"program {self.config.name} depends on state that is not restored: {why}"
+            answer = "create that state inside the program, or keep it in a global that it names"
+            unrepeated = doubt(unexplored(text), answer, waiver="unrepeated-exception")
+            self.config.notes.assumptions.add(unrepeated)
         if self._merge_count:
             self._merge_count = 0
             self.merges.clear()
@@ -390,7 +396,7 @@ class TransitionCache:
                         found.append(sandboxed(None, self.encoding, instance))
                     return found
                 except Diverged as error:
-                    raise self.divergence(str(error)) from None
+                    raise self.divergence(error.args[0]) from None
                 finally:
                     instance.close()
 

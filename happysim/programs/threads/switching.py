@@ -91,7 +91,7 @@ _LATE_ROUNDS = sampled(
     detail=FEWER_ORDERS,
 )
 _INSIDE_LOGGING = sampled(
-    "no thread was preempted in your code that logging or `warnings` calls, such as a handler",
+    "no thread was preempted in your code that logging or `warnings` calls, such as a filter",
     detail=FEWER_ORDERS,
 )
 _ONLY_BETWEEN_LINES = assumption(

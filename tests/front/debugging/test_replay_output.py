@@ -141,3 +141,29 @@ def test_a_watch_that_is_not_an_expression_is_rejected(shop: Project) -> None:
     said = shop.run("replay", "any.trace", "--watch", "x =")
     assert said.code == 2
     assert "'x =' is not a Python expression" in said.err
+
+
+DEADLOCK = """
+import logging, threading
+from happysim import World, no_deadlock, program
+
+class Guarded:
+    lock = threading.Lock()
+
+    def __repr__(self):
+        with self.lock:
+            return "guarded"
+
+def main():
+    with Guarded.lock:
+        logging.getLogger("app").warning("%r", Guarded())
+
+ends = no_deadlock(lambda: World.of(program("main", main)))
+"""
+
+
+def test_a_saved_failure_in_a_log_call_replays(project: Project) -> None:
+    project.write("guarded.py", DEADLOCK)
+    said = project.run("replay", str(project.trace("guarded.py")))
+    assert said.code == 1
+    assert "as recorded" in said.out

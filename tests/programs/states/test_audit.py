@@ -1,6 +1,7 @@
 """Counterexamples are replayed without caches, and wrong merges are noticed."""
 
 import asyncio
+import logging
 import random
 import ssl
 
@@ -71,6 +72,21 @@ def test_a_bug_behind_a_wrong_merge_is_found(forbidden):
     verdict.of.scenario.renew()
     world = verdict.of.scenario.worlds[""].after(*verdict.schedule[:-1])
     assert not world["p"].is_done
+
+
+async def fails_only_once(name):
+    await asyncio.gather(arrival(), arrival())
+    await asyncio.sleep(1)
+    outside = vars(logging.getLogger(name))
+    outside["runs"] = outside.get("runs", 0) + 1
+    assert outside["runs"] != 1
+
+
+def test_a_failure_that_state_outside_the_runs_hides_is_no_pass(request):
+    verdict = verdict_on(program("p", fails_only_once, request.node.name))
+    assert verdict.unknown
+    assert not verdict.is_sampled
+    assert any("state that is not restored" in note for note in verdict.notes)
 
 
 @pytest.mark.slow

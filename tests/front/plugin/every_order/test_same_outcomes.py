@@ -252,6 +252,43 @@ async def test_passed_its_error_is_caught():
         logging.getLogger("app").error("%s on %s", "job")
     await asyncio.gather(asyncio.to_thread(int), asyncio.to_thread(int))
 
+def test_failed_a_captured_record_keeps_its_argument_alive():
+    guarded = Guarded()
+    alive = weakref.ref(guarded)
+    logging.getLogger("app").warning("%r", guarded)
+    del guarded
+    assert alive() is None
+
+def test_passed_errors_of_logging_are_turned_off(monkeypatch):
+    monkeypatch.setattr(logging, "raiseExceptions", False)
+    logging.getLogger("app").warning("%d items", "three")
+
+class Once(logging.Filter):
+    is_new = True
+
+    def filter(self, record):
+        is_new, self.is_new = self.is_new, False
+        return is_new
+
+class TestLogs(unittest.IsolatedAsyncioTestCase):
+    @classmethod
+    def setUpClass(cls):
+        logging.getLogger(f"once {cls.__module__}").filters[:] = [Once()]
+
+    async def serve(self, name):
+        await asyncio.to_thread(int)
+        logging.getLogger(name).warning("served")
+
+    async def test_passed_logs_are_asserted(self):
+        with self.assertLogs("asserted") as logs:
+            await asyncio.gather(self.serve("asserted"), self.serve("asserted"))
+        assert len(logs.output) == 2
+
+    async def test_failed_a_filter_lets_one_record_through(self):
+        name = f"once {__name__}"
+        with self.assertNoLogs(name):
+            await asyncio.gather(self.serve(name), self.serve(name))
+
 def test_passed_an_id_keeps_no_object_alive():
     guarded = Guarded()
     alive = weakref.ref(guarded)
