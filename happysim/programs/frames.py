@@ -27,8 +27,8 @@ _RUNNER = "happysim.programs.states.instance"
 # The module that formats a log record for a counterexample, which is no part of a run.
 _SHOWS_RECORDS = "happysim.sandbox.log_text"
 _LOGGERS = ("logging", "loguru", "structlog")
-# The functions that are scheduled although a logger has called them. The last is a shim.
-_CALLED_BACK = frozenset({"__repr__", "__str__", "__format__", "filter", "_acquire_handler"})
+# The functions that are scheduled although a logger has called them.
+_CALLED_BACK = frozenset({"__repr__", "__str__", "__format__", "filter"})
 _BELOW_DRIVERS = sys.stdlib_module_names | {"happysim"}
 # Caches for walks up the stack: the modules whose frames `is_aside` and `outer_callers` skip.
 _SCHEDULED_MODULES: set[object] = set()
@@ -121,6 +121,15 @@ def is_aside(is_write: bool = False) -> bool:
                 _SCHEDULED_MODULES.add(module)
         frame = frame.f_back
     return False
+
+
+def is_in_logger() -> bool:
+    """Return whether the caller is inside a log call, and in no other unscheduled code."""
+    packages = set()
+    for frame in callers():
+        if is_free(frame) or frame.f_globals.get("__name__") == _SHOWS_RECORDS:
+            packages.add(package_of(frame))
+    return bool(packages) and packages.issubset(_LOGGERS)
 
 
 def _calls_back(outer: FrameType, innermost: FrameType) -> bool:

@@ -6,6 +6,7 @@ check: pdb's own exceptions would be taken for bugs of the code under test.
 
 from __future__ import annotations
 
+import logging
 import sys
 import time
 import traceback
@@ -13,7 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial, wraps
 from types import FrameType, SimpleNamespace
-from typing import Any
+from typing import Any, Protocol
 
 from happysim.sandbox.intercept import WHEN_DEBUGGED, here, sandboxed, watch
 from happysim.sandbox.ownership import Owner, owner_of_file
@@ -24,6 +25,17 @@ class DebuggerQuit(BaseException):
     """The user has quit the debugger while happysim was running their code."""
 
 
+class Tap(Protocol):
+    """The receiver of a replay's output."""
+
+    @property
+    def is_recording(self) -> bool:
+        """Whether output is being recorded for a step."""
+
+    def is_extra(self, logger: logging.Logger, record: logging.LogRecord) -> bool:
+        """Return whether `logger` has made `record` only because the replay shows all levels."""
+
+
 class _Prompt:
     """The debugger's prompt in this process."""
 
@@ -32,8 +44,8 @@ class _Prompt:
     seconds = 0.0
     # Set by a replay. It is called at each breakpoint, and returns whether to stop there.
     may_stop: Callable[[], bool] | None = None
-    # Set by a replay, which takes over the user's output: whether it is recording a step.
-    is_recording: Callable[[], bool] = bool
+    # Set by a replay, which takes over the output of the user's code.
+    tap: Tap | None = None
     # Set by a live progress line: a context manager that hides that line during the prompt.
     free_terminal: Callable[[], AbstractContextManager[object]] = nullcontext
 

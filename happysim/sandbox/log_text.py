@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import logging
+from collections.abc import Callable
 
 _FORMAT = logging.Formatter("%(levelname)s %(name)s: %(message)s")
 
@@ -18,3 +19,8 @@ def formatted(record: logging.LogRecord) -> str:
         return f"{_FORMAT.format(shown)}\n"
     except Exception as error:  # `logging` does not raise this to its caller either.
         return f"{record.levelname} {record.name}: cannot format {record.msg!r}: {error}\n"
+
+
+def only_to_show(log: Callable[[], object]) -> None:
+    """Call `log` for a record that is no part of the run. No code in that is scheduled."""
+    log()

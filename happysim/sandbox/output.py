@@ -39,10 +39,13 @@ class Output:
     @property
     def is_muted(self) -> bool:
         """Whether log records are not written out."""
-        return not (self.is_shown or PROMPT.is_recording() or _is_debugged())
+        is_recorded = PROMPT.tap is not None and PROMPT.tap.is_recording
+        return not (self.is_shown or is_recorded or _is_debugged())
 
     def take(self, record: logging.LogRecord) -> None:
         """Discard or collect `record`, once for all its handlers."""
+        if PROMPT.tap is not None:  # A replay shows the records by itself.
+            return
         if self.collect and record is not self._last_record:
             self._last_record = record
             self.collect("log", formatted(record))

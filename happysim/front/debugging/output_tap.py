@@ -47,7 +47,7 @@ class OutputTap:
             (sys, "stderr", _Stream(self, "stderr", sys.stderr)),
             (logging.Logger, "callHandlers", call_handlers),
             (PROMPT, "may_stop", self._may_stop),
-            (PROMPT, "is_recording", lambda: self.is_recording),
+            (PROMPT, "tap", self),
             (self, "_is_entered", True),
         ):
             self._undo.enter_context(overriding(owner, name, value))
@@ -123,10 +123,12 @@ class OutputTap:
         chunks.append(Written(stream, text))
         return self._echoes
 
+    def is_extra(self, logger: logging.Logger, record: logging.LogRecord) -> bool:
+        """Return whether `logger` has made `record` only because of `show_all_levels`."""
+        return self._shows_all_levels and record.levelno < logging.WARNING and _follows_root(logger)
+
     def _log(self, real: Any, logger: logging.Logger, record: logging.LogRecord) -> None:
-        is_extra = (
-            self._shows_all_levels and record.levelno < logging.WARNING and _follows_root(logger)
-        )
+        is_extra = self.is_extra(logger, record)
         if not self._applies:
             if not is_extra:
                 real(logger, record)

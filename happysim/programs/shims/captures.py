@@ -28,6 +28,11 @@ _STREAMS_AND_HOOKS = (
     *((sys, name) for name in ("stdin", "stdout", "stderr", "excepthook", "unraisablehook")),
     (threading, "excepthook"),
 )
+# Only for code with one of these names does a record read the clock, which adds to the state.
+TIMES_OF_RECORDS = frozenset({"created", "msecs", "relativeCreated"})
+_ONE_TIMESTAMP = assumption(
+    "all captured log records have the same timestamp", "one timestamp in logs"
+)
 _UNHASHED = ("lock", "formatter")
 _SETTINGS = frozenset({"level", "propagate", "disabled", "handlers", "filters"})
 _INSTEAD = {
@@ -44,7 +49,7 @@ def isolate_fixture(sandbox: ProgramSandbox, fixture: Any) -> None:
         )
     handler = fixture.handler
     _copy_attributes(sandbox, handler, "stream", "level", "filters")
-    _add_listener(sandbox, handler)
+    add_listener(sandbox, handler)
 
 
 def storing_handlers() -> list[logging.Handler]:
@@ -93,7 +98,7 @@ def listen(handlers: list[logging.Handler], streams: list[io.StringIO | None]) -
             if stream is not vars(handler).get("stream") and stream is not None:
                 sandbox.patches.follow(handler, "stream")
                 vars(handler)["stream"] = stream
-            _add_listener(sandbox, handler)
+            add_listener(sandbox, handler)
 
 
 def follow_streams(sandbox: ProgramSandbox) -> None:
@@ -119,12 +124,12 @@ def _copy_attributes(sandbox: ProgramSandbox, owner: Any, *names: str) -> None:
             setattr(owner, name, copy.copy(getattr(owner, name)))
 
 
-def _add_listener(sandbox: ProgramSandbox, handler: logging.Handler) -> None:
+def add_listener(sandbox: ProgramSandbox, handler: logging.Handler) -> None:
+    """Make the records that `handler` stores a part of the run's state."""
     if handler not in sandbox.listeners:
         sandbox.listeners.append(handler)
-        sandbox.loop.note(
-            assumption("all captured log records have the same timestamp", "one timestamp in logs")
-        )
+        if TIMES_OF_RECORDS.isdisjoint(sandbox.loop.words):
+            sandbox.loop.note(_ONE_TIMESTAMP)
 
 
 def _set_attribute(sandbox: ProgramSandbox, real: Any, logger: Any, name: str, value: Any) -> None:
@@ -155,7 +160,7 @@ def _add_handler(sandbox: ProgramSandbox, real: Any, logger: Any, hdlr: Any) -> 
         kind, stream = type(hdlr), getattr(hdlr, "stream", None)
         is_own = is_isolated(kind.__module__) and stream is None
         if is_own or is_in_memory(stream) or vars(hdlr).keys() & {"buffer", "queue"}:
-            _add_listener(sandbox, hdlr)
+            add_listener(sandbox, hdlr)
     real(logger, hdlr)
 
 

@@ -6,35 +6,61 @@ handler's lock. That calls the user's code, which may change an object, wait for
 
 from __future__ import annotations
 
-import copy
 import logging
 import os
+import sys
+import traceback
 from collections.abc import Callable
+from functools import partial
+from logging.handlers import BufferingHandler
 from typing import Any
 
-from happysim.programs.frames import logged_stack
+from happysim.programs.frames import is_in_logger, logged_stack
+from happysim.programs.shims.captures import TIMES_OF_RECORDS, add_listener
 from happysim.programs.shims.time_and_random import ProgramSandbox
+from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.log_text import only_to_show
 from happysim.sandbox.output import writes_out
 from happysim.sandbox.ownership import Owner, owner_of_file
-from happysim.sandbox.virtual_system import WALL_START
 
-# A record may become a part of a state, so it must be the same in each run.
-_STAMP = {"created": WALL_START, "msecs": 0, "relativeCreated": 0}
+_NS_PER_S = 10**9
+_NS_PER_MS = 10**6
 
 
 def _log(sandbox: ProgramSandbox, real: Any, logger: Any, record: Any) -> None:
     """Log `record`, unless the run is being torn down."""
     if sandbox.loop.aborted_by or sandbox.loop.is_over:  # Its threads end by an exception of ours.
         return
+    if PROMPT.tap is not None and PROMPT.tap.is_extra(logger, record):
+        only_to_show(partial(real, logger, record))
+        return
     error = record.exc_info and record.exc_info[1]
     if error and record.levelno >= logging.ERROR and logger.name != "asyncio":
         sandbox.loop.logged.append(logged_stack(str(record.msg), error, sandbox.loop))
     if not sandbox.listeners and logger.name == "asyncio" and _is_made_by_loop(record):
         return  # A counterexample shows these; see `Loop.logged`.
-    if sandbox.listeners or sandbox.output.is_muted:
-        vars(record).update(_STAMP, process=sandbox.pid(), thread=sandbox.loop.threads.ident)
+    _stamp(sandbox, record)
     real(logger, record)
+
+
+def _stamp(sandbox: ProgramSandbox, record: logging.LogRecord) -> None:
+    """Give `record` the run's time and ids, unless it is only written out.
+
+    It may become a part of a state, so it must be the same in each run.
+    """
+    if not TIMES_OF_RECORDS.isdisjoint(sandbox.loop.words) and is_in_logger():
+        elapsed_ns = sandbox.elapsed_ns(sys._getframe())
+    elif sandbox.listeners or sandbox.output.is_muted:
+        elapsed_ns = 0
+    else:
+        return
+    wall_ns = sandbox.wall_start_ns + elapsed_ns
+    record.created = sandbox.in_seconds(wall_ns, is_wall=True)
+    record.msecs = wall_ns % _NS_PER_S // _NS_PER_MS
+    record.relativeCreated = elapsed_ns / _NS_PER_MS
+    record.process = sandbox.pid()
+    record.thread = sandbox.loop.threads.ident
 
 
 def _is_made_by_loop(record: logging.LogRecord) -> bool:
@@ -43,8 +69,10 @@ def _is_made_by_loop(record: logging.LogRecord) -> bool:
 
 def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> Any:
     """Emulate `Handler.handle`."""
-    if sandbox.listeners and handler not in sandbox.listeners:
-        record = copy.copy(record)  # Formatting modifies it, and it is a part of the state.
+    if isinstance(handler, BufferingHandler) and handler not in sandbox.listeners:
+        sandbox.patches.follow_items(handler.buffer)  # It is older than the run.
+        add_listener(sandbox, handler)
+        _stamp(sandbox, record)
     accepted = handler.filter(record)
     if not accepted:
         return accepted
@@ -62,7 +90,10 @@ def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> An
 
 
 def _acquire_handler(sandbox: ProgramSandbox, real: Any, handler: Any) -> None:
-    """Take the run's own lock of `handler`, because a thread may pause while it formats."""
+    """Take the lock of `handler` for this run only, because a thread may pause while it formats.
+
+    Inside `logging` itself, the same call would take the real lock; see `threads/locks.py`.
+    """
     if handler.lock:
         handler.lock.acquire()
 
@@ -90,7 +121,7 @@ def _discard(sandbox: ProgramSandbox, handler: logging.Handler, record: logging.
     if is_of_test:
         sandbox.kept_records.append(record)
     try:
-        handler.format(record)
+        _format(handler, record)
     except Exception:  # Other handlers only print the error, as a counterexample does.
         if is_of_test:
             handler.handleError(record)
@@ -98,6 +129,18 @@ def _discard(sandbox: ProgramSandbox, handler: logging.Handler, record: logging.
     if isinstance(handler, logging.FileHandler):
         path = sandboxed(None, os.path.realpath, handler.baseFilename)
         sandbox.loop.config.notes.log_files.add(path)
+
+
+def _format(handler: logging.Handler, record: logging.LogRecord) -> None:
+    """Format `record`, but not the lines of its traceback, which are slow and have no effects."""
+    if not record.exc_info or record.exc_text:
+        handler.format(record)
+        return
+    record.exc_text = "".join(traceback.format_exception_only(record.exc_info[1]))
+    try:
+        handler.format(record)
+    finally:
+        record.exc_text = None
 
 
 SHIMS: dict[str, Callable[..., Any]] = {

@@ -22,6 +22,7 @@ from happysim.model.note import (
 from happysim.programs.frames import (
     callers,
     is_aside,
+    is_in_logger,
     outer_callers,
     own_caller,
     package_of,
@@ -155,7 +156,7 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         loop = self.loop
         if reach.kind in loop.config.allows or reach.name == _SUBMIT:
             return
-        if is_aside(is_write=reach.kind == "files"):
+        if is_aside(is_write=reach.kind == "files") or is_in_logger():
             return
         at = place(own_caller(self.loop.config.ownership))
         kind = "processes" if "multiprocessing" in map(package_of, callers()) else reach.kind
@@ -305,11 +306,15 @@ def program_id(thing: object) -> int:
         is_real |= not is_isolated(getattr(type(thing).__repr__, "__module__", "builtins"))
     if is_real or not isinstance(sandbox, ProgramSandbox) or id(thing) in sandbox.stored_ids:
         return id(thing)
-    # An `id` must not keep its object alive. Python reuses an object's plain weak reference.
+    # An `id` keeps its object alive only if that cannot be weakly referenced, as a list cannot.
+    # Python reuses an object's plain weak reference.
     is_weak = type(thing).__weakrefoffset__ != 0
     held = ref(thing) if is_weak else thing
     for number, (other, is_other_weak) in enumerate(sandbox.identified, 1):
         if other is held and is_other_weak is is_weak:
             return number
+    # A line that is discarded must not add to the state.
+    if code.co_name in ("__repr__", "__str__") and not sandbox.listeners and is_in_logger():
+        return id(thing)
     sandbox.identified.append((held, is_weak))
     return len(sandbox.identified)

@@ -40,6 +40,7 @@ from happysim.programs.errors import ProgramError, StartAgain, is_assertion
 from happysim.programs.frames import (
     callers,
     is_aside,
+    is_in_logger,
     nearest_own,
     outer_callers,
     own_caller,
@@ -374,7 +375,8 @@ class ThreadScheduler:
         """
         if is_ready() or (timeout is not None and timeout <= 0):
             return bool(is_ready())
-        me = self._pausable()
+        # A thread that has paused while it formats a record holds the lock of that handler.
+        me = self._pausable(may_be_aside=not (why is Wait.LOCK and is_in_logger()))
         function = self._in_function()
         if timeout is not None and timeout != math.inf:
             least = self.loop.clock.delay_us(timeout)

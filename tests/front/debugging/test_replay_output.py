@@ -167,3 +167,50 @@ def test_a_saved_failure_in_a_log_call_replays(project: Project) -> None:
     said = project.run("replay", str(project.trace("guarded.py")))
     assert said.code == 1
     assert "as recorded" in said.out
+
+
+LOGS_AND_FAILS = """
+import logging
+from happysim import World, no_deadlock, program
+
+def main():
+    logging.getLogger("app").warning("once")
+    raise ValueError
+
+ends = no_deadlock(lambda: World.of(program("main", main)))
+"""
+
+
+def test_a_replay_shows_each_record_of_a_program_once(project: Project) -> None:
+    project.write("fails.py", LOGS_AND_FAILS)
+    said = project.run("replay", str(project.trace("fails.py")))
+    assert (said.out + said.err).count("log: WARNING app: once") == 1
+
+
+LOGS_BELOW_THE_LEVEL = """
+import asyncio, logging, random
+from happysim import World, no_deadlock, program
+
+log = logging.getLogger("sampled")
+log.filters[:] = [lambda record: random.choice([True, True]) and record.created > 0]
+
+async def main():
+    await asyncio.gather(asyncio.to_thread(int), asyncio.to_thread(int))
+    log.info("detail")
+    await asyncio.sleep(1)
+    raise ValueError
+
+ends = no_deadlock(lambda: World.of(program("main", main)))
+"""
+
+
+def test_the_further_records_of_a_replay_do_not_change_its_run(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(logging.getLogger("sampled"), "filters", [])
+    project.write("details.py", LOGS_BELOW_THE_LEVEL)
+    trace = project.trace("details.py")
+    monkeypatch.setattr(logging.getLogger(), "handlers", [])
+    said = project.run("replay", str(trace))
+    assert "as recorded" in said.out
+    assert "log: INFO sampled: detail" in said.out + said.err

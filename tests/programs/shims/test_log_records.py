@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import random
+import resource
 import sys
 import threading
 import time
@@ -11,7 +12,7 @@ from logging.handlers import BufferingHandler
 import pytest
 
 from happysim import program
-from tests.support.programs import assert_holds, outcomes_of, verdict_on
+from tests.support.programs import arrival, assert_holds, outcomes_of, verdict_on
 
 log = logging.getLogger("records")
 
@@ -134,16 +135,20 @@ def test_the_formatter_of_a_discarded_line_runs():
 class RateLimit(logging.Filter):
     last = None
 
+    def __init__(self, time_of):
+        super().__init__()
+        self.time_of = time_of
+
     def filter(self, record):
-        if self.last is not None and time.monotonic() < self.last + 5:
+        if self.last is not None and self.time_of(record) < self.last + 4.5:
             return False
-        self.last = time.monotonic()
+        self.last = self.time_of(record)
         return True
 
 
-@pytest.fixture
-def limited():
-    limit = RateLimit()
+@pytest.fixture(params=[lambda record: time.monotonic(), lambda record: record.created])
+def limited(request):
+    limit = RateLimit(request.param)
     log.addFilter(limit)
     yield
     log.removeFilter(limit)
@@ -161,3 +166,71 @@ async def logs_for_seven_seconds():
 @pytest.mark.usefixtures("limited")
 def test_each_run_has_its_own_state_of_an_older_filter_and_gives_it_the_virtual_time():
     assert outcomes_of(logs_for_seven_seconds) == {(0, 5)}
+
+
+OLDER_BUFFER = BufferingHandler(100)
+
+
+async def logs_two_jobs():
+    async def job(name):
+        await arrival()
+        log.warning(name)
+
+    await asyncio.gather(job("a"), job("b"))
+    return "".join(record.msg for record in OLDER_BUFFER.buffer)
+
+
+def test_each_run_has_its_own_records_in_an_older_buffer(monkeypatch):
+    monkeypatch.setattr(log, "handlers", [OLDER_BUFFER])
+    assert outcomes_of(logs_two_jobs) == {"ab", "ba"}
+    assert not OLDER_BUFFER.buffer
+
+
+class Connection:
+    def __repr__(self):
+        return f"<Connection {id(self):#x}>"
+
+
+def adds_the_load(record):
+    record.load = resource.getrusage(resource.RUSAGE_SELF)
+    return True
+
+
+async def reconnects():
+    log.addFilter(adds_the_load)
+    while True:
+        log.warning("%r is lost", Connection())
+        await asyncio.sleep(1)
+
+
+def test_an_id_or_a_real_value_in_a_discarded_line_keeps_the_proof():
+    assert_holds(verdict_on(program("main", reconnects, daemon=True)))
+
+
+class Locked(logging.Formatter):
+    def __init__(self, lock):
+        super().__init__()
+        self.lock = lock
+
+    def format(self, record):
+        with self.lock:
+            return super().format(record)
+
+
+def formats_under_a_lock(is_held):
+    lock = threading.Lock()
+    handler = logging.StreamHandler(sys.stderr)
+    handler.setFormatter(Locked(lock))
+    log.addHandler(handler)
+    thread = threading.Thread(target=log.warning, args=["waits"])
+    with lock:
+        thread.start()
+        if is_held:
+            thread.join()
+    thread.join()
+
+
+@pytest.mark.parametrize("is_held", [False, True])
+def test_a_formatter_may_wait_for_a_lock(is_held):
+    verdict = verdict_on(program("main", formats_under_a_lock, is_held, preemptions=0))
+    assert verdict.broken if is_held else verdict.holds

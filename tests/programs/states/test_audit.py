@@ -87,6 +87,8 @@ def test_a_failure_that_state_outside_the_runs_hides_is_no_pass(request):
     assert verdict.unknown
     assert not verdict.is_sampled
     assert any("state that is not restored" in note for note in verdict.notes)
+    again = program("p", fails_only_once, f"{request.node.name} again")
+    assert verdict_on(again, allows=["unrepeated-exception"]).holds
 
 
 @pytest.mark.slow
