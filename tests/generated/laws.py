@@ -228,7 +228,9 @@ def _with_trace(stage: Callable[..., None]) -> Callable[..., None]:
 
 def _exports(trial: Trial, trace: str) -> None:
     forms = ["--table", "--html run.html", "--format itf", "--format quint", "--format mermaid"]
-    if trial.model.has("connect"):
+    # A run that fails before its nodes have started has no object to export.
+    text = (trial.folder / "own" / trace).read_text(encoding="utf-8")
+    if trial.model.has("connect") and not text.endswith("(status) = new\nend\n"):
         forms.append("--format python")
     words = ["show", trace]
     for form in forms:
