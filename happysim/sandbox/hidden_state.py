@@ -29,16 +29,10 @@ from happysim.sandbox.named_places import (
 )
 from happysim.sandbox.ownership import Owner, Ownership, package_of
 from happysim.sandbox.place_names import ONE_PLACE, Place, is_named_by, shortest_name
-from happysim.sandbox.recorders import (
-    LEVELS_OF_LOGGERS,
-    LOG_LEVELS,
-    is_ignored,
-    is_outside_runs,
-    may_read_records,
-    settings_changed_by,
-)
+from happysim.sandbox.recorders import is_ignored, is_outside_runs, may_read_records
 from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_contents
 from happysim.sandbox.stacks import function_of
+from happysim.sandbox.standard_settings import LEVELS_OF_LOGGERS, LOG_LEVELS, settings_changed_by
 from happysim.sandbox.suspect_state import SHIPPED, SuspectState
 from happysim.sandbox.tripwire import Tripwire
 from happysim.sandbox.value_summaries import (

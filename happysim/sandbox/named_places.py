@@ -111,7 +111,7 @@ class Walk:
         if is_annotation_code(code):
             return
         if function is None:
-            self.users_names |= names_in(code)
+            self.users_names |= _names_used_by(code, [])
             self.follow(_in_globals(code, frame.f_globals, self.places, self._ownership))
             return
         if function not in self._known:
@@ -199,7 +199,7 @@ class Walk:
         names = names_in(function.__code__)
         is_users = self._ownership.of_module(function.__module__) is Owner.USER
         if is_users:
-            self.users_names |= names | _packages_of(values)
+            self.users_names |= _names_used_by(function.__code__, values)
         for value in values:
             self._add_special_attributes(value, function.__code__)
             if type(value) is ModuleType and self._notes_library(vars(value).get("__name__")):
@@ -210,11 +210,15 @@ class Walk:
         return values
 
 
-def _packages_of(values: list[Any]) -> set[str]:
-    """Return the top-level packages of the modules and functions among `values`."""
+def _names_used_by(code: CodeType, values: list[Any]) -> set[str]:
+    """Return the names in `code`, and the packages of the modules and functions among `values`."""
+    names = set(names_in(code))
+    if "getattr" in names or "attrgetter" in names:
+        constants = (value for part in nested_code(code) for value in part.co_consts)
+        names.update(*(text.split(".") for text in constants if type(text) is str))
     spaces = [vars(value) for value in values if type(value) is ModuleType]
     spaces += [value.__globals__ for value in values if type(value) is FunctionType]
-    return {str(space.get("__name__")).partition(".")[0] for space in spaces}
+    return names | {str(space.get("__name__")).partition(".")[0] for space in spaces}
 
 
 def _may_hold_functions(opaque: object, ownership: Ownership) -> bool:

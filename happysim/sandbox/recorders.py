@@ -1,17 +1,14 @@
-"""Loggers, warnings, metrics and mocks. A search ignores their output, but not their settings."""
+"""Loggers, metrics and mocks. A search ignores their output, but not their settings."""
 
 from __future__ import annotations
 
-import dataclasses
 import logging
-import warnings
 from builtins import id  # A check for determinism replaces the builtin.
-from collections.abc import Callable, Set
+from collections.abc import Set
 from typing import Any
 
 from happysim.sandbox.other_tools import is_mock
 from happysim.sandbox.ownership import Owner, Ownership
-from happysim.sandbox.place_names import Place, Places
 from happysim.sandbox.rejecting_sandbox import is_free_module
 from happysim.sandbox.value_summaries import is_iterator
 
@@ -25,8 +22,6 @@ _RECORDERS = frozenset(
 _SETTINGS_OF_LOGS = ("structlog._config", "structlog.contextvars", "structlog.threadlocal")
 # How the attributes begin that a mock keeps for itself.
 _OF_MOCKS = ("__", "_mock_", "_spec_", "_is_coroutine", "method_calls")
-LOG_LEVELS = Place("logging", "levels", "the levels of loggers")
-_WARNING_FILTERS = Place("warnings", "filters", "the filters of `warnings`")
 _RECORDS_OF_MOCKS = frozenset(
     {"called", "call_count", "call_args", "call_args_list", "mock_calls", "method_calls"}
     | {"await_count", "await_args", "await_args_list"}
@@ -35,27 +30,6 @@ _RECORDS_OF_MOCKS = frozenset(
     | {"assert_awaited", "assert_awaited_once", "assert_awaited_with", "assert_awaited_once_with"}
     | {"assert_any_await", "assert_has_awaits", "assert_not_awaited"}
 )
-
-
-@dataclasses.dataclass(frozen=True)
-class Setting:
-    """The getter of a setting of the process. `restore` puts back one of its results."""
-
-    read: Callable[[], list[Any]]
-    restore: Callable[[list[Any]], None]
-
-    def __call__(self) -> list[Any]:
-        return self.read()
-
-
-def settings_changed_by(names: Set[str]) -> Places:
-    """Return the settings of the packages among `names`, which their users may change."""
-    found: Places = {}
-    if "logging" in names:
-        found[LOG_LEVELS] = LEVELS_OF_LOGGERS
-    if "warnings" in names or "_py_warnings" in names:
-        found[_WARNING_FILTERS] = Setting(_warning_filters, _restore_warning_filters)
-    return found
 
 
 def may_read_records(names: Set[str]) -> bool:
@@ -78,36 +52,6 @@ def is_ignored(module: object, ownership: Ownership) -> bool:
 def has_settings(value: object) -> bool:
     """Return whether `value` is a logger or a mock."""
     return issubclass(type(value), logging.Logger) or is_mock(type(value))
-
-
-def _log_levels() -> list[Any]:
-    """Return the level of `logging.disable`, and then the settings of each logger that has any."""
-    settings: list[Any] = [logging.root.manager.disable]
-    for logger in (logging.root, *logging.root.manager.loggerDict.values()):
-        if isinstance(logger, logging.Logger) and (logger.level or logger.disabled):
-            settings.append((logger, logger.level, logger.disabled))
-    return settings
-
-
-def _restore_log_levels(levels: list[Any]) -> None:
-    """Put back the result of `_log_levels`."""
-    defaults = [(logger, logging.NOTSET, False) for logger, _, _ in _log_levels()[1:]]
-    for logger, level, is_disabled in (*defaults, *levels[1:]):
-        logger.level = level
-        logger.disabled = is_disabled
-    logging.disable(levels[0])  # It also empties the loggers' caches.
-
-
-LEVELS_OF_LOGGERS = Setting(_log_levels, _restore_log_levels)
-
-
-def _warning_filters() -> list[Any]:
-    return list(warnings.filters)
-
-
-def _restore_warning_filters(filters: list[Any]) -> None:
-    warnings.resetwarnings()  # It also forgets which warnings have been shown.
-    warnings.filters.extend(filters)  # type: ignore[attr-defined]
 
 
 def settings_of_mock(root: Any) -> dict[str, Any]:

@@ -25,14 +25,9 @@ from happysim.sandbox.named_places import AttributeNames
 from happysim.sandbox.other_tools import is_mock
 from happysim.sandbox.ownership import Ownership
 from happysim.sandbox.place_names import Place
-from happysim.sandbox.recorders import (
-    LEVELS_OF_LOGGERS,
-    Setting,
-    has_settings,
-    is_ignored,
-    settings_of_mock,
-)
+from happysim.sandbox.recorders import has_settings, is_ignored, settings_of_mock
 from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_attributes, saved_contents
+from happysim.sandbox.standard_settings import LEVELS_OF_LOGGERS, Setting
 from happysim.sandbox.value_summaries import (
     CODE,
     PARTS_MAX,

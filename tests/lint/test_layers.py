@@ -116,7 +116,7 @@ ORDERS = {
         "watchdog",
         "logged_imports outside_reads rejecting_sandbox virtual_system",
         "value_summaries",
-        "cached_results recorders",
+        "cached_results recorders standard_settings",
         "library_places",
         "named_places tripwire",
         "state_versions",

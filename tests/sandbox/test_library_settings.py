@@ -5,13 +5,16 @@ import calendar
 import contextlib
 import contextvars
 import copy
+import csv
 import itertools
 import json
 import logging
 import mimetypes
 import re
+import socket
 import warnings
 from mimetypes import add_type, guess_type
+from operator import attrgetter
 from unittest.mock import AsyncMock, MagicMock, Mock, create_autospec
 from urllib.parse import urlparse
 from warnings import simplefilter as set_filter
@@ -96,6 +99,22 @@ SETTINGS = {
         lambda is_set: calendar.setfirstweekday(calendar.SUNDAY if is_set else calendar.MONDAY),
         lambda: calendar.firstweekday() == calendar.SUNDAY,
     ),
+    "a logger's propagation": (
+        lambda is_set: setattr(LOG, "propagate", not is_set),
+        lambda: not LOG.propagate,
+    ),
+    "the name of a level": (
+        lambda is_set: logging.addLevelName(10, "TRACE" if is_set else "DEBUG"),
+        lambda: logging.getLevelName(10) == "TRACE",
+    ),
+    "the timeout of sockets": (
+        lambda is_set: socket.setdefaulttimeout(1 if is_set else None),
+        lambda: socket.getdefaulttimeout() == 1,
+    ),
+    "the limit of a CSV field": (
+        lambda is_set: csv.field_size_limit(1 if is_set else 131_072),
+        lambda: csv.field_size_limit() == 1,
+    ),
     "a mock's result": (
         lambda is_set: setattr(FLAGS.gamma, "return_value", is_set),
         lambda: FLAGS.gamma() is True,
@@ -116,10 +135,15 @@ SETTINGS = {
 
 
 @pytest.mark.parametrize("name", SETTINGS)
-def test_a_brief_setting_leaves_no_proof(name):
+def test_a_brief_setting_leaves_no_proof(name, monkeypatch):
     change, is_set = SETTINGS[name]
+    monkeypatch.setattr(logging, "_nameToLevel", logging.getLevelNamesMapping())
     design = (lambda step: change(step == BRIEF_STEP)), (lambda: not is_set())
-    assert contextvars.copy_context().run(is_caught, *design, steps=40)
+    context = contextvars.copy_context()
+    try:
+        assert context.run(is_caught, *design, steps=40)
+    finally:
+        context.run(change, False)
 
 
 def test_a_lasting_level_of_a_logger_that_no_code_holds_is_an_error():
@@ -181,6 +205,7 @@ def test_a_handler_that_reads_the_record_of_a_mock_has_no_proof(limit):
     for write, read in [
         (service.ping, lambda: service.ping.call_count < limit),
         (service.ping, lambda: len(service.method_calls) < limit),
+        (service.ping, lambda: attrgetter("ping.call_count")(service) < limit),
         (send, lambda: len(send.call_args_list) < limit),
         (abs, lambda: flaky()),  # noqa: PLW0108
     ]:
