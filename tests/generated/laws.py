@@ -230,7 +230,8 @@ def _exports(trial: Trial, trace: str) -> None:
     forms = ["--table", "--html run.html", "--format itf", "--format quint", "--format mermaid"]
     # A run that fails before its nodes have started has no object to export.
     text = (trial.folder / "own" / trace).read_text(encoding="utf-8")
-    if trial.model.has("connect") and not text.endswith("(status) = new\nend\n"):
+    has_started = "(status) = new" not in text or "\nstart " in text
+    if trial.model.has("connect") and has_started:
         forms.append("--format python")
     words = ["show", trace]
     for form in forms:
