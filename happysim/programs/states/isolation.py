@@ -50,7 +50,7 @@ from happysim.programs.heap.real_times import RealTimes
 from happysim.programs.heap.thread_data import ThreadData, rewind_named
 from happysim.programs.net import hidden_mocks
 from happysim.programs.shims import repeatable
-from happysim.programs.shims.captures import installed_filters
+from happysim.programs.shims.captures import installed_filters, state_of_handlers
 from happysim.programs.shims.files.preopened import FILE_TYPES, Preopened
 from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import program_id
@@ -105,6 +105,7 @@ class Isolation:
             "arguments": self.arguments,
             "patches": tuple(patched_values()),
             "log filters": installed_filters(),
+            "log handlers": state_of_handlers(config.ownership),
             "submit": config.submission and config.submission.submit,
         }
         self._roots = roots

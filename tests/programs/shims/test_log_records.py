@@ -180,8 +180,9 @@ async def logs_two_jobs():
     return "".join(record.msg for record in OLDER_BUFFER.buffer)
 
 
-def test_each_run_has_its_own_records_in_an_older_buffer(monkeypatch):
-    monkeypatch.setattr(log, "handlers", [OLDER_BUFFER])
+def test_each_run_has_its_own_records_in_an_older_buffer(request):
+    log.addHandler(OLDER_BUFFER)
+    request.addfinalizer(lambda: log.removeHandler(OLDER_BUFFER))
     assert outcomes_of(logs_two_jobs) == {"ab", "ba"}
     assert not OLDER_BUFFER.buffer
 
@@ -234,3 +235,34 @@ def formats_under_a_lock(is_held):
 def test_a_formatter_may_wait_for_a_lock(is_held):
     verdict = verdict_on(program("main", formats_under_a_lock, is_held, preemptions=0))
     assert verdict.broken if is_held else verdict.holds
+
+
+class GivesUp(logging.Handler):
+    def __init__(self, limit):
+        super().__init__()
+        self.limit = limit
+        self.count = 0
+
+    def emit(self, record):
+        self.count += 1
+        if self.count > self.limit:
+            raise RuntimeError("too many errors")
+
+
+async def logs_two_errors():
+    async def job():
+        await arrival()
+        log.error("failed")
+
+    await asyncio.gather(job(), job())
+    await asyncio.sleep(1)
+
+
+@pytest.mark.parametrize("limit", [1, 2])
+def test_each_run_has_its_own_counter_in_an_older_handler(limit, request):
+    handler = GivesUp(limit)
+    log.addHandler(handler)
+    request.addfinalizer(lambda: log.removeHandler(handler))
+    verdict = verdict_on(program("main", logs_two_errors))
+    assert verdict.holds if limit == 2 else verdict.broken
+    assert handler.count == 0
