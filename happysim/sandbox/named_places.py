@@ -9,7 +9,7 @@ from builtins import id  # A check for determinism replaces the builtin.
 from collections.abc import Container, Iterable
 from functools import partial
 from opcode import opmap
-from types import CodeType, FrameType, FunctionType, ModuleType
+from types import BuiltinFunctionType, CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
 from happysim.sandbox.annotations import is_annotation_code
@@ -216,6 +216,9 @@ def _names_used_by(code: CodeType, values: list[Any]) -> set[str]:
     if "getattr" in names or "attrgetter" in names:
         constants = (value for part in nested_code(code) for value in part.co_consts)
         names.update(*(text.split(".") for text in constants if type(text) is str))
+    # An import may have renamed a function in C, whose shim is a `partial`.
+    in_c = (value for value in values if issubclass(type(value), BuiltinFunctionType | partial))
+    names.update(getattr(function, "__name__", "") for function in in_c)
     spaces = [vars(value) for value in values if type(value) is ModuleType]
     spaces += [value.__globals__ for value in values if type(value) is FunctionType]
     return names | {str(space.get("__name__")).partition(".")[0] for space in spaces}

@@ -15,6 +15,7 @@ import socket
 import warnings
 from mimetypes import add_type, guess_type
 from operator import attrgetter
+from socket import setdefaulttimeout as set_timeout
 from unittest.mock import AsyncMock, MagicMock, Mock, create_autospec
 from urllib.parse import urlparse
 from warnings import simplefilter as set_filter
@@ -109,6 +110,10 @@ SETTINGS = {
     ),
     "the timeout of sockets": (
         lambda is_set: socket.setdefaulttimeout(1 if is_set else None),
+        lambda: socket.getdefaulttimeout() == 1,
+    ),
+    "the timeout of sockets, under another name": (
+        lambda is_set: set_timeout(1 if is_set else None),
         lambda: socket.getdefaulttimeout() == 1,
     ),
     "the limit of a CSV field": (
