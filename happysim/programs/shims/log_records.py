@@ -10,21 +10,23 @@ import logging
 import os
 import sys
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 from logging.handlers import BufferingHandler
+from types import FunctionType
 from typing import Any
 
+from happysim.model.latency import NS_PER_S
 from happysim.programs.frames import is_in_logger, logged_stack
 from happysim.programs.shims.captures import TIMES_OF_RECORDS, add_listener
 from happysim.programs.shims.time_and_random import ProgramSandbox
+from happysim.sandbox.cpython import names_in
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.log_text import only_to_show
 from happysim.sandbox.output import writes_out
-from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 
-_NS_PER_S = 10**9
 _NS_PER_MS = 10**6
 
 
@@ -40,16 +42,17 @@ def _log(sandbox: ProgramSandbox, real: Any, logger: Any, record: Any) -> None:
         sandbox.loop.logged.append(logged_stack(str(record.msg), error, sandbox.loop))
     if not sandbox.listeners and logger.name == "asyncio" and _is_made_by_loop(record):
         return  # A counterexample shows these; see `Loop.logged`.
-    _stamp(sandbox, record)
+    _stamp(sandbox, record, sandbox.loop.words)
     real(logger, record)
 
 
-def _stamp(sandbox: ProgramSandbox, record: logging.LogRecord) -> None:
+def _stamp(sandbox: ProgramSandbox, record: logging.LogRecord, names: Collection[str]) -> None:
     """Give `record` the run's time and ids, unless it is only written out.
 
-    It may become a part of a state, so it must be the same in each run.
+    It may become a part of a state, so it must be the same in each run. `names` are those in the
+    code that may read it.
     """
-    if not TIMES_OF_RECORDS.isdisjoint(sandbox.loop.words) and is_in_logger():
+    if not TIMES_OF_RECORDS.isdisjoint(names) and is_in_logger():
         elapsed_ns = sandbox.elapsed_ns(sys._getframe())
     elif sandbox.listeners or sandbox.output.is_muted:
         elapsed_ns = 0
@@ -57,7 +60,7 @@ def _stamp(sandbox: ProgramSandbox, record: logging.LogRecord) -> None:
         return
     wall_ns = sandbox.wall_start_ns + elapsed_ns
     record.created = sandbox.in_seconds(wall_ns, is_wall=True)
-    record.msecs = wall_ns % _NS_PER_S // _NS_PER_MS
+    record.msecs = wall_ns % NS_PER_S // _NS_PER_MS
     record.relativeCreated = elapsed_ns / _NS_PER_MS
     record.process = sandbox.pid()
     record.thread = sandbox.loop.threads.ident
@@ -72,7 +75,10 @@ def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> An
     if isinstance(handler, BufferingHandler) and handler not in sandbox.listeners:
         sandbox.patches.follow_items(handler.buffer)  # It is older than the run.
         add_listener(sandbox, handler)
-        _stamp(sandbox, record)
+        _stamp(sandbox, record, sandbox.loop.words)
+    # The program need not name its handlers, so its words may lack theirs.
+    if names := _times_read_by(type(handler), sandbox.loop.config.ownership):
+        _stamp(sandbox, record, names)
     accepted = handler.filter(record)
     if not accepted:
         return accepted
@@ -87,6 +93,14 @@ def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> An
     finally:
         handler.release()
     return accepted
+
+
+def _times_read_by(kind: type, ownership: Ownership) -> frozenset[str]:
+    """Return the times of a record that the user's methods of the handler class `kind` name."""
+    bases = (base for base in kind.__mro__ if ownership.of_module(base.__module__) is Owner.USER)
+    members = (member for base in bases for member in vars(base).values())
+    names = (names_in(member.__code__) for member in members if type(member) is FunctionType)
+    return TIMES_OF_RECORDS & frozenset().union(*names)
 
 
 def _acquire_handler(sandbox: ProgramSandbox, real: Any, handler: Any) -> None:

@@ -266,3 +266,29 @@ def test_each_run_has_its_own_counter_in_an_older_handler(limit, request):
     verdict = verdict_on(program("main", logs_two_errors))
     assert verdict.holds if limit == 2 else verdict.broken
     assert handler.count == 0
+
+
+SENT = []
+
+
+class Throttle(logging.Handler):
+    last = 0.0
+
+    def emit(self, record):
+        if record.created > self.last + 60:
+            self.last = record.created
+            SENT.append(record.msg)
+
+
+async def alerts_for_two_minutes():
+    for text in "abc":
+        log.error(text)
+        await asyncio.sleep(50)
+    return "".join(SENT)
+
+
+def test_an_older_handler_that_reads_the_time_of_a_record_gets_the_virtual_time(request):
+    handler = Throttle()
+    log.addHandler(handler)
+    request.addfinalizer(lambda: log.removeHandler(handler))
+    assert outcomes_of(alerts_for_two_minutes) == {"ac"}
