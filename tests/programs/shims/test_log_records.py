@@ -2,8 +2,8 @@
 
 import asyncio
 import logging
+import os
 import random
-import resource
 import sys
 import threading
 import time
@@ -193,7 +193,7 @@ class Connection:
 
 
 def adds_the_load(record):
-    record.load = resource.getrusage(resource.RUSAGE_SELF)
+    record.load = os.times()
     return True
 
 
