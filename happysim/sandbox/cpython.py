@@ -226,6 +226,12 @@ def assigned_names(code: types.CodeType) -> set[str]:
     return names
 
 
+def stored_attributes(code: types.CodeType) -> set[str]:
+    """Return the names of the attributes, of any object, that `code` assigns to."""
+    steps = (step for part in nested_code(code) for step in dis.get_instructions(part))
+    return {step.argval for step in steps if step.opname == "STORE_ATTR"}
+
+
 def closure_of(function: Any) -> dict[str, Any]:
     """Return the present values of the variables in the closure of `function`, by name."""
     found = {}

@@ -29,10 +29,15 @@ from happysim.sandbox.named_places import (
 )
 from happysim.sandbox.ownership import Owner, Ownership, package_of
 from happysim.sandbox.place_names import ONE_PLACE, Place, is_named_by, shortest_name
-from happysim.sandbox.recorders import is_ignored, is_outside_runs, may_read_records
+from happysim.sandbox.recorders import is_ignored, is_outside_runs
 from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_contents
 from happysim.sandbox.stacks import function_of
-from happysim.sandbox.standard_settings import LEVELS_OF_LOGGERS, LOG_LEVELS, settings_changed_by
+from happysim.sandbox.standard_settings import (
+    LEVELS_OF_LOGGERS,
+    LOG_LEVELS,
+    settings_changed_by,
+    unreadable_settings_changed_by,
+)
 from happysim.sandbox.suspect_state import SHIPPED, SuspectState
 from happysim.sandbox.tripwire import Tripwire
 from happysim.sandbox.value_summaries import (
@@ -180,7 +185,7 @@ class HiddenState:
         walk.follow(functions)
         self._of_properties.update(walk.places)
         self._packages_of_properties |= walk.libraries
-        self.suspects.may_read_records |= may_read_records(walk.users_names)
+        self.suspects.users_names |= walk.users_names
 
     def is_read_by_property(self, place: Place) -> bool:
         """Return whether a property names the suspect `place`, or the library that has it."""
@@ -336,7 +341,7 @@ class HiddenState:
             self.unwatched |= walk.unwatched
             self._watch_library(walk.library_places)
             self._follow_settings(walk.users_names)
-            self.suspects.may_read_records |= may_read_records(walk.users_names)
+            self.suspects.users_names |= walk.users_names
 
     def _follow_settings(self, names: Set[str]) -> None:
         """Compare the settings that code with `names` may change after each call."""
@@ -345,6 +350,10 @@ class HiddenState:
                 self._settings.add(place)
                 self.library_places.add(place)
                 self.suspects.add(place, look, is_of_library=True)
+        for place in unreadable_settings_changed_by(names):
+            if not (self._is_quick or self._is_allowed(place)):
+                self.library_places.add(place)
+                self.suspects.unreadable.add(place)
 
     def _record(self, variable: _Watched) -> None:
         look = variable.look

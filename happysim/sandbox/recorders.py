@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 from builtins import id  # A check for determinism replaces the builtin.
-from collections.abc import Set
 from typing import Any
 
 from happysim.sandbox.other_tools import is_mock
@@ -30,11 +29,33 @@ _RECORDS_OF_MOCKS = frozenset(
     | {"assert_awaited", "assert_awaited_once", "assert_awaited_with", "assert_awaited_once_with"}
     | {"assert_any_await", "assert_has_awaits", "assert_not_awaited"}
 )
+READERS_OF_METRICS = frozenset(
+    {"_buckets", "_metrics", "_samples", "_sum", "_value", "collect", "generate_latest"}
+    | {"get_finished_spans", "get_metrics_data", "get_sample_value"}
+)
+# By the start of the full name of a class: the names that read what its objects have recorded.
+_READERS = {
+    "prometheus_client.": READERS_OF_METRICS,
+    "opentelemetry.": READERS_OF_METRICS,
+    "rich.console.": frozenset({"export_text", "export_html", "export_svg", "getvalue"}),
+    "rich.progress.": frozenset({"tasks", "finished"}),
+    "tqdm.": frozenset({"n", "format_dict"}),
+    "logging.StreamHandler": frozenset({"getvalue"}),
+    "logging.handlers.": frozenset({"buffer"}),
+    "_pytest.logging.": frozenset({"records", "record_tuples", "get_records", "messages", "text"}),
+    "_pytest.capture.": frozenset({"readouterr"}),
+}
 
 
-def may_read_records(names: Set[str]) -> bool:
-    """Return whether code with `names` may read the calls that a mock has recorded."""
-    return not _RECORDS_OF_MOCKS.isdisjoint(names)
+def readers_of(kind: type) -> frozenset[str]:
+    """Return the names by which code may read what an object of `kind` has recorded."""
+    if is_mock(kind):
+        return _RECORDS_OF_MOCKS
+    full_name = f"{kind.__module__}.{kind.__name__}"
+    for start, readers in _READERS.items():
+        if full_name.startswith(start):
+            return readers
+    return frozenset()
 
 
 def is_outside_runs(module: object) -> bool:

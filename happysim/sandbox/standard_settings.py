@@ -23,7 +23,20 @@ _IN_C = (
     ("csv", "field_size_limit", "field_size_limit"),
     ("socket", "getdefaulttimeout", "setdefaulttimeout"),
     ("sys", "get_int_max_str_digits", "set_int_max_str_digits"),
+    ("sys", "getrecursionlimit", "setrecursionlimit"),
+    ("sys", "getswitchinterval", "setswitchinterval"),
 )
+# By module, the functions for the settings in C that have no plain getter and setter. If a setter's
+# name is a common word, such as `signal` or `disable`, the getter stands for it.
+_UNREADABLE = {
+    "codecs": ("register_error",),
+    "csv": ("register_dialect", "unregister_dialect"),
+    "gc": ("get_debug", "get_threshold", "isenabled"),
+    "locale": ("setlocale",),
+    "os": ("umask",),
+    "signal": ("getsignal",),
+    "threading": ("stack_size",),
+}
 # The level, `disabled` and `propagate` of a new logger.
 _OF_NEW_LOGGER = logging.NOTSET, False, True
 
@@ -51,9 +64,23 @@ def settings_changed_by(names: Set[str]) -> Places:
     for module, getter, setter in _IN_C:
         if setter in names:
             space = vars(importlib.import_module(module))
-            place = Place(module, setter, f"the setting of `{module}.{setter}`")
+            place = _place_in_c(module, setter)
             found[place] = Setting(partial(_get, space[getter]), partial(_set, space[setter]))
     return found
+
+
+def unreadable_settings_changed_by(names: Set[str]) -> set[Place]:
+    """Return the settings without a `Setting` on which code with `names` may depend."""
+    return {
+        _place_in_c(module, function)
+        for module, functions in _UNREADABLE.items()
+        for function in functions
+        if function in names
+    }
+
+
+def _place_in_c(module: str, function: str) -> Place:
+    return Place(module, function, f"the setting of `{module}.{function}`")
 
 
 def _get(getter: Callable[[], object]) -> list[Any]:
@@ -64,14 +91,19 @@ def _set(setter: Callable[[object], object], values: list[Any]) -> None:
     setter(*values)
 
 
+def all_loggers() -> list[logging.Logger]:
+    """Return the root logger, and those that `getLogger` has made."""
+    named = logging.root.manager.loggerDict.values()
+    return [logging.root, *(logger for logger in named if isinstance(logger, logging.Logger))]
+
+
 def _log_levels() -> list[Any]:
     """Return the level of `logging.disable`, and then the settings of each logger that has any."""
     settings: list[Any] = [logging.root.manager.disable]
-    for logger in (logging.root, *logging.root.manager.loggerDict.values()):
-        if isinstance(logger, logging.Logger):
-            own = logger.level, logger.disabled, logger.propagate
-            if own != _OF_NEW_LOGGER:
-                settings.append((logger, own))
+    for logger in all_loggers():
+        own = logger.level, logger.disabled, logger.propagate
+        if own != _OF_NEW_LOGGER:
+            settings.append((logger, own))
     return settings
 
 

@@ -25,7 +25,7 @@ from happysim.sandbox.named_places import AttributeNames
 from happysim.sandbox.other_tools import is_mock
 from happysim.sandbox.ownership import Ownership
 from happysim.sandbox.place_names import Place
-from happysim.sandbox.recorders import has_settings, is_ignored, settings_of_mock
+from happysim.sandbox.recorders import has_settings, is_ignored, readers_of, settings_of_mock
 from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_attributes, saved_contents
 from happysim.sandbox.standard_settings import LEVELS_OF_LOGGERS, Setting
 from happysim.sandbox.value_summaries import (
@@ -113,7 +113,8 @@ class Version:
     def __init__(self, ownership: Ownership) -> None:
         self.parts: list[Part] = []
         self.caches: list[tuple[Place, Any]] = []
-        self.places_of_mocks: set[Place] = set()
+        # By variable: the names that read what a mock, a metric or a log in it has recorded.
+        self.readers_of_records: dict[Place, set[str]] = {}
         self.size = 0
         self.is_complete = True
         self._ownership = ownership
@@ -138,6 +139,8 @@ class Version:
         pending = deque(roots)
         while pending:
             value = pending.popleft()
+            if type(value) not in ATOMS and (readers := readers_of(type(value))):
+                self.readers_of_records.setdefault(place, set()).update(readers)
             if not self.lacks(value):
                 continue
             if len(self._seen) >= _OBJECTS_MAX:
@@ -177,8 +180,6 @@ class Version:
         if issubclass(kind, logging.Logger):
             self._add_logger(place, value)
             return [logging.root]
-        if is_mock(kind):
-            self.places_of_mocks.add(place)
         if kind in (io.StringIO, io.BytesIO) and not value.closed:
             restore = partial(value.__setstate__, value.__getstate__())
             self._add_part(place, partial(_contents_of_file, value), restore, is_copied=True)

@@ -7,7 +7,6 @@ the last, and some between. A call that then has another result depends on that 
 
 from __future__ import annotations
 
-import logging
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
@@ -19,6 +18,7 @@ from happysim.sandbox.named_places import AttributeNames, Walk
 from happysim.sandbox.older_threads import older_threads
 from happysim.sandbox.ownership import Ownership
 from happysim.sandbox.place_names import Place
+from happysim.sandbox.standard_settings import all_loggers
 from happysim.sandbox.state_versions import Look, Version
 from happysim.sandbox.uninterrupted import uninterrupted
 from happysim.sandbox.value_summaries import (
@@ -57,12 +57,14 @@ class _Shipped:
 class SuspectState:
     """The versions of some variables, and of the objects that they hold.
 
-    No version has the calls that a mock has recorded. So if some code `may_read_records`, each
-    variable with a mock counts as changed, and as one whose earlier versions cannot be tried.
+    No version has the `unreadable` settings, so they count as changed, and their earlier versions
+    cannot be tried. The same goes for what a mock, a metric or a log has recorded, if one of the
+    `users_names`, those in the user's code, may read it.
     """
 
     def __init__(self, ownership: Ownership) -> None:
-        self.may_read_records = False
+        self.unreadable: set[Place] = set()
+        self.users_names: set[str] = set()
         self._ownership = ownership
         self._variables: list[tuple[Place, Look]] = []
         self._first = Version(ownership)
@@ -172,10 +174,14 @@ class SuspectState:
     def changed_places(self) -> list[Place]:
         """Return the variables that have had more than one version."""
         changed = self._changed.union(part.place for part in self._first.changed())
-        return sorted(changed | self._with_read_records())
+        return sorted(changed | self._without_versions())
 
-    def _with_read_records(self) -> set[Place]:
-        return self._first.places_of_mocks if self.may_read_records else set()
+    def _without_versions(self) -> set[Place]:
+        places = set(self.unreadable)
+        for place, readers in self._first.readers_of_records.items():
+            if not readers.isdisjoint(self.users_names):
+                places.add(place)
+        return places
 
     def _present(self) -> Version:
         version = Version(self._ownership)
@@ -195,7 +201,7 @@ class SuspectState:
         changed = self.changed_places()
         if older_threads(self._ownership):  # Their writes would be lost.
             return changed
-        untried = self._missed | self._with_read_records()
+        untried = self._missed | self._without_versions()
         with self._kept() as last:
             versions = [last, self._first, *self._later]
             if not all(version.is_complete for version in versions):
@@ -264,8 +270,7 @@ class SuspectState:
         for version in (self._first, *self._later):
             others.add_shallow(version.objects())
         # A lazy setup that runs again would add its handler to a logger again.
-        loggers = (logging.root, *logging.root.manager.loggerDict.values())
-        others.add_shallow(log.handlers for log in loggers if isinstance(log, logging.Logger))
+        others.add_shallow(logger.handlers for logger in all_loggers())
         try:
             self._is_repeating = True
             yield last

@@ -6,13 +6,16 @@ import contextlib
 import contextvars
 import copy
 import csv
+import io
 import itertools
 import json
 import logging
 import mimetypes
 import re
 import socket
+import sys
 import warnings
+from logging.handlers import BufferingHandler
 from mimetypes import add_type, guess_type
 from operator import attrgetter
 from socket import setdefaulttimeout as set_timeout
@@ -27,11 +30,13 @@ import structlog
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from google.protobuf import json_format, struct_pb2
+from rich.console import Console
 
 from happysim.errors import DeterminismError
 from tests.sandbox.test_suspect_state import check_with, is_caught
 
 BRIEF_STEP = 33
+RECURSION_LIMIT = sys.getrecursionlimit()
 LOG = logging.getLogger(__name__)
 BARE_LOG = logging.Logger("bare")
 FLAGS = Mock()
@@ -119,6 +124,14 @@ SETTINGS = {
     "the limit of a CSV field": (
         lambda is_set: csv.field_size_limit(1 if is_set else 131_072),
         lambda: csv.field_size_limit() == 1,
+    ),
+    "the limit of recursion": (
+        lambda is_set: sys.setrecursionlimit(RECURSION_LIMIT + is_set),
+        lambda: sys.getrecursionlimit() > RECURSION_LIMIT,
+    ),
+    "a dialect of CSV": (
+        lambda is_set: csv.register_dialect("brief", delimiter=";" if is_set else ","),
+        lambda: "brief" in csv.list_dialects() and csv.get_dialect("brief").delimiter == ";",
     ),
     "a mock's result": (
         lambda is_set: setattr(FLAGS.gamma, "return_value", is_set),
@@ -215,6 +228,27 @@ def test_a_handler_that_reads_the_record_of_a_mock_has_no_proof(limit):
         (abs, lambda: flaky()),  # noqa: PLW0108
     ]:
         assert is_caught(write, read, steps=20)
+
+
+def test_a_handler_that_reads_back_a_console_or_a_log_has_no_proof(caplog):
+    console = Console(file=io.StringIO(), record=True)
+    handler = BufferingHandler(10**9)
+    logger = logging.Logger("buffered")
+    logger.addHandler(handler)
+    for write, read in [
+        (console.print, lambda: "error" not in console.export_text(clear=False)),
+        (logger.error, lambda: len(handler.buffer) < 10**9),
+        (LOG.error, lambda: len(caplog.records) < 10**9),
+    ]:
+        assert is_caught(write, read, steps=20)
+
+
+def test_a_setting_that_cannot_be_read_may_be_allowed():
+    design = (lambda step: csv.register_dialect("plain")), (lambda: True)
+    verdict = check_with(*design)
+    assert verdict.is_sampled
+    assert "state:register_dialect" in verdict.reason
+    assert check_with(*design, allows=["state:register_dialect"]).holds
 
 
 @pytest.mark.filterwarnings("ignore::FutureWarning")

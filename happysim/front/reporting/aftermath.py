@@ -8,7 +8,7 @@ from itertools import pairwise
 
 from happysim.errors import ScheduleError
 from happysim.model.choice import Choice
-from happysim.search.schedule import Run, follow_under, worlds_under
+from happysim.search.schedule import Run, follow_under, worlds_along
 from happysim.search.verdict_run import run_of
 from happysim.spec.liveness.stall import AFTERMATH_MAX
 from happysim.spec.property import Sort
@@ -34,7 +34,12 @@ def with_aftermath(run: Run, verdict: Verdict) -> Run:
     if run.stall is None or not run.stall.aftermath:
         return run
     schedule = (*run.schedule, *run.stall.aftermath)
-    worlds = worlds_under(RunRules(run.kind), run.worlds[0], schedule)
+    if run.kind.has_times:  # It leaves out an ignored delivery that has no time.
+        whole = follow_under(RunRules(run.kind), run.worlds[0], schedule)
+        schedule = whole.schedule
+        worlds = whole.worlds
+    else:
+        worlds = worlds_along(run.worlds[0], schedule)
     unseen = run.stall.settled if len(run.stall.aftermath) >= AFTERMATH_MAX else ()
     stall = replace(run.stall, aftermath=(), settled=unseen)
     return replace(run, schedule=schedule, worlds=worlds, stall=stall)

@@ -10,7 +10,6 @@ a value differs from the object's part, no write need have been missed, so a pas
 
 from __future__ import annotations
 
-import dis
 import re
 import sys
 import weakref
@@ -31,7 +30,7 @@ from happysim.model.host import Host
 from happysim.model.node import Node
 from happysim.model.note import MAY_ACCUSE, Note, assumption, doubt, sampled, unexplored
 from happysim.model.site import SiteOwner
-from happysim.sandbox.cpython import FIELD_ATOMS, attributes_of, nested_code
+from happysim.sandbox.cpython import FIELD_ATOMS, attributes_of, stored_attributes
 from happysim.sandbox.place_names import ONE_PLACE
 from happysim.sandbox.reachable_code import ReachableCode
 
@@ -445,9 +444,7 @@ def _assigned_by(kind: type[Node], skipped: str = "") -> frozenset[str]:
     # A library's own `self.log = ...` says nothing about the node's field `log`.
     functions = {each for each in roots if type(each) is FunctionType}
     functions |= {f for f in ReachableCode(roots).functions if _is_of_node(f, kind)}
-    codes = [code for each in functions for code in nested_code(each.__code__)]
-    steps = (step for code in codes for step in dis.get_instructions(code))
-    return frozenset(step.argval for step in steps if step.opname == "STORE_ATTR")
+    return frozenset().union(*(stored_attributes(function.__code__) for function in functions))
 
 
 def _is_of_node(function: FunctionType, kind: type) -> bool:

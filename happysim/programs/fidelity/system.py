@@ -182,3 +182,8 @@ SET_ORDER = PYTHON.sampled(
     "few orders of sets",
     "not all orders of a set were tried ({})",
 )
+REUSED_ID = PYTHON.sampled(
+    "An `id` that a new object takes over from a freed one",
+    "no reused id",
+    "Python may give an object the `id` of a freed one, which was not tried ({})",
+)

@@ -12,10 +12,8 @@ import logging
 import sys
 import threading
 import warnings
-from collections import deque
 from collections.abc import Callable
 from functools import partial
-from types import FunctionType
 from typing import Any
 
 from happysim.model.note import assumption
@@ -24,7 +22,6 @@ from happysim.programs.shims.log_setup import is_called_by_user
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.intercept import here
 from happysim.sandbox.output import detach_wrappers, is_in_memory
-from happysim.sandbox.ownership import Owner, Ownership
 
 _STREAMS_AND_HOOKS = (
     *((sys, name) for name in ("stdin", "stdout", "stderr", "excepthook", "unraisablehook")),
@@ -36,8 +33,6 @@ _ONE_TIMESTAMP = assumption(
     "all captured log records have the same timestamp", "one timestamp in logs"
 )
 _UNHASHED = ("lock", "formatter")
-_OF_ALL_HANDLERS = frozenset(vars(logging.NullHandler()))
-_DATA = (int, float, str, bytes, list, tuple, dict, set, deque)
 _SETTINGS = frozenset({"level", "propagate", "disabled", "handlers", "filters"})
 _INSTEAD = {
     "CaptureFixture": ("uses capsys or capfd", "contextlib.redirect_stdout(io.StringIO())"),
@@ -54,56 +49,6 @@ def isolate_fixture(sandbox: ProgramSandbox, fixture: Any) -> None:
     handler = fixture.handler
     _copy_attributes(sandbox, handler, "stream", "level", "filters")
     add_listener(sandbox, handler)
-
-
-def storing_handlers() -> list[logging.Handler]:
-    """Return the installed log handlers that keep records in a list, a deque or a `StringIO`."""
-    return list(filter(_stores_records, _installed_handlers()))
-
-
-def installed_filters() -> tuple[Any, ...]:
-    """Return the filters of all loggers and their handlers. Any log call may reach them."""
-    owners = (*_loggers(), *_installed_handlers())
-    return tuple(found for owner in owners for found in owner.filters)
-
-
-def state_of_handlers(ownership: Ownership) -> tuple[dict[str, Any], ...]:
-    """Return the attributes of the user's installed handlers that hold only data, such as counters.
-
-    One with a file or a connection writes out for real, so its state is no part of a run. An
-    attribute that is None may get those later.
-    """
-    found = []
-    for handler in _installed_handlers():
-        is_users = ownership.of_module(type(handler).__module__) is Owner.USER
-        if is_users and _holds_only_data(handler):
-            found.append(vars(handler))
-    return tuple(found)
-
-
-def _holds_only_data(handler: logging.Handler) -> bool:
-    attributes = {**vars(type(handler)), **vars(handler)}
-    own = (name for name in attributes.keys() - _OF_ALL_HANDLERS if not name.startswith("__"))
-    return all(isinstance(attributes[name], (*_DATA, FunctionType)) for name in own)
-
-
-def _loggers() -> list[logging.Logger]:
-    named = logging.root.manager.loggerDict.values()
-    return [logging.root, *(logger for logger in named if isinstance(logger, logging.Logger))]
-
-
-def _installed_handlers() -> list[logging.Handler]:
-    return list(dict.fromkeys(handler for logger in _loggers() for handler in logger.handlers))
-
-
-def _stores_records(handler: logging.Handler) -> bool:
-    kind = type(handler)
-    if type(stream := vars(handler).get("stream")) is io.StringIO:
-        is_standard = stream in (sys.stdout, sys.stderr) or "happysim_mutes" in vars(stream)
-        return not is_standard and kind.__module__ != "_pytest.logging"
-    attributes = {**vars(kind), **vars(handler), "filters": None}
-    has_list = any(type(value) in (list, deque) for value in attributes.values())
-    return has_list and is_isolated(kind.__module__)
 
 
 def text_streams(handlers: list[logging.Handler]) -> list[io.StringIO | None]:

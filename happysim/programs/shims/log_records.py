@@ -11,19 +11,18 @@ import os
 import sys
 import traceback
 from collections.abc import Callable, Collection
-from functools import partial
+from functools import lru_cache, partial
 from logging.handlers import BufferingHandler
-from types import FunctionType
 from typing import Any
 
 from happysim.model.latency import NS_PER_S
 from happysim.programs.frames import is_in_logger, logged_stack
 from happysim.programs.shims.captures import TIMES_OF_RECORDS, add_listener
 from happysim.programs.shims.time_and_random import ProgramSandbox
-from happysim.sandbox.cpython import names_in
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.log_text import only_to_show
+from happysim.sandbox.named_places import Walk
 from happysim.sandbox.output import writes_out
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 
@@ -95,12 +94,12 @@ def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> An
     return accepted
 
 
+@lru_cache
 def _times_read_by(kind: type, ownership: Ownership) -> frozenset[str]:
-    """Return the times of a record that the user's methods of the handler class `kind` name."""
-    bases = (base for base in kind.__mro__ if ownership.of_module(base.__module__) is Owner.USER)
-    members = (member for base in bases for member in vars(base).values())
-    names = (names_in(member.__code__) for member in members if type(member) is FunctionType)
-    return TIMES_OF_RECORDS & frozenset().union(*names)
+    """Return the times of a record that the user's code names, from the handler class `kind`."""
+    walk = Walk(ownership)
+    sandboxed(None, walk.follow, [kind])
+    return TIMES_OF_RECORDS & walk.users_names
 
 
 def _acquire_handler(sandbox: ProgramSandbox, real: Any, handler: Any) -> None:
@@ -121,11 +120,15 @@ def _is_discarded(sandbox: ProgramSandbox, handler: logging.Handler) -> bool:
     """Return whether `handler` must not emit records in the current step."""
     if handler in sandbox.listeners:
         return False
+    ownership = sandbox.loop.config.ownership
+    emitter = ownership.of_module(type(handler).emit.__module__)
+    if emitter is Owner.USER and isinstance(handler, logging.StreamHandler):
+        _note_file(sandbox, handler)
+        return False  # It may also count the record, or raise.
     if writes_out(handler):
         return sandbox.is_replayed or sandbox.output.is_muted
     # A library's handler may send a record away, and has had those of a replayed step.
-    owner = sandbox.loop.config.ownership.of_module(type(handler).__module__)
-    return sandbox.is_replayed and owner is Owner.LIBRARY
+    return sandbox.is_replayed and ownership.of_module(type(handler).__module__) is Owner.LIBRARY
 
 
 def _discard(sandbox: ProgramSandbox, handler: logging.Handler, record: logging.LogRecord) -> None:
@@ -140,6 +143,11 @@ def _discard(sandbox: ProgramSandbox, handler: logging.Handler, record: logging.
         if is_of_test:
             handler.handleError(record)
     sandbox.output.take(record)
+    _note_file(sandbox, handler)
+
+
+def _note_file(sandbox: ProgramSandbox, handler: logging.Handler) -> None:
+    """Forbid reading the file of `handler`, which does not have just the records of this run."""
     if isinstance(handler, logging.FileHandler):
         path = sandboxed(None, os.path.realpath, handler.baseFilename)
         sandbox.loop.config.notes.log_files.add(path)

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from happysim.sandbox.outside_reads import UNAUDITED
+from happysim.sandbox.recorders import READERS_OF_METRICS
 
 
 class CannotKey(Exception):
@@ -48,12 +49,8 @@ _PURE_PACKAGES = _words(
     "logging struct thread types typing zlib"
 )
 _IMPURE_BUILTINS = _words("eval exec input")
-# The values of metrics are not in a key. These names are the ways to read them.
+# The values of metrics are not in a key.
 _METRIC_PACKAGES = _words("opentelemetry prometheus_client")
-_METRIC_READS = _words(
-    "_buckets _metrics _samples _sum _value collect generate_latest get_finished_spans "
-    "get_metrics_data get_sample_value"
-)
 
 
 def is_unobservable(module: str, name: str) -> bool:
@@ -72,7 +69,7 @@ def reader_of_metrics(packages: Iterable[str], names: Iterable[str]) -> str:
     """Return one of `names` by which code that uses `packages` may read a metric, or ""."""
     if _METRIC_PACKAGES.isdisjoint(packages):
         return ""
-    return min(_METRIC_READS.intersection(names), default="")
+    return min(READERS_OF_METRICS.intersection(names), default="")
 
 
 def may_read(extension: str) -> bool:

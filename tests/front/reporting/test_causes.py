@@ -36,9 +36,12 @@ from happysim import (
     simulated,
 )
 from happysim.faults import Crash
+from happysim.front.reporting.aftermath import with_aftermath
 from happysim.front.reporting.results import ResultStatus, result_of
+from happysim.networks import duplicating
 from happysim.sans_io import connect
 from happysim.search.stages import beyond_bound
+from happysim.search.verdict_run import run_of
 from happysim.spec.liveness import dead_states
 from happysim.suites import Case, Suite
 from happysim.trace.file.record import trace_of
@@ -108,6 +111,39 @@ def test_the_aftermath_of_recovers_begins_with_the_repairs() -> None:
     can = recovers(club, calm_worlds=10)(lambda w: not w["warden"].has_sent)
     text = flat(show(check(can, by=replay(["crash member", "act warden expel"])), ascii=True))
     assert re.search(r"continues.* 3 .* restart .* The goal reads warden.has_sent = True", text)
+
+
+@message
+class Told:
+    value: int
+
+
+class Repeater(Node):
+    value: int = 0
+
+    @action
+    def tell(self, host):
+        host.broadcast(Told(self.value))
+
+    @on(Told)
+    def told(self, host, sender, told):
+        self.value = min(self.value + 1, 2)
+        host.set_timer("undo", self.value, seconds=1)
+
+    @on.timer("undo")
+    def undo(self, host, value):
+        self.value = value
+
+
+def test_an_aftermath_under_a_timing_may_deliver_messages_that_change_nothing() -> None:
+    def repeaters() -> World:
+        timing = Timing(latency=(0, None))
+        return World.of(Repeater("a"), Repeater("b"), network=duplicating(), timing=timing)
+
+    verdict = check(recovers(repeaters, calm_worlds=100)(lambda w: w["a"].value == 3))
+    run = with_aftermath(run_of(verdict), verdict)
+    assert len(run.worlds) == len(run.schedule) + 1 > 1
+    assert "stuck from here on" in flat(show(verdict))
 
 
 class Book:

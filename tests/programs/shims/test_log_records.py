@@ -268,6 +268,28 @@ def test_each_run_has_its_own_counter_in_an_older_handler(limit, request):
     assert handler.count == 0
 
 
+class GivesUpWriting(logging.FileHandler):
+    count = 0
+
+    def emit(self, record):
+        super().emit(record)
+        self.count += 1
+        if self.count > self.limit:
+            raise RuntimeError("too many errors")
+
+
+@pytest.mark.parametrize("limit", [1, 2])
+def test_the_users_emit_of_a_file_handler_runs_with_its_own_counter(limit, request, tmp_path):
+    handler = GivesUpWriting(tmp_path / "errors.log")
+    handler.limit = limit
+    log.addHandler(handler)
+    request.addfinalizer(handler.close)
+    request.addfinalizer(lambda: log.removeHandler(handler))
+    verdict = verdict_on(program("main", logs_two_errors))
+    assert verdict.holds if limit == 2 else verdict.broken
+    assert handler.count == 0
+
+
 SENT = []
 
 
@@ -280,6 +302,43 @@ class Throttle(logging.Handler):
             SENT.append(record.msg)
 
 
+def time_of(record):
+    return record.created
+
+
+class ThrottleWithHelper(logging.Handler):
+    last = 0.0
+
+    def emit(self, record):
+        if time_of(record) > self.last + 60:
+            self.last = time_of(record)
+            SENT.append(record.msg)
+
+
+class SkipsRepeats(logging.Handler):
+    def __init__(self):
+        super().__init__()
+        self.last = None
+
+    def emit(self, record):
+        if record.msg != self.last:
+            self.last = record.msg
+            SENT.append(record.msg)
+
+
+async def logs_one_text_twice():
+    await logs_two_errors()
+    return len(SENT)
+
+
+def test_each_run_has_its_own_attribute_that_begins_as_none(request):
+    handler = SkipsRepeats()
+    log.addHandler(handler)
+    request.addfinalizer(lambda: log.removeHandler(handler))
+    assert outcomes_of(logs_one_text_twice) == {1}
+    assert handler.last is None
+
+
 async def alerts_for_two_minutes():
     for text in "abc":
         log.error(text)
@@ -287,8 +346,9 @@ async def alerts_for_two_minutes():
     return "".join(SENT)
 
 
-def test_an_older_handler_that_reads_the_time_of_a_record_gets_the_virtual_time(request):
-    handler = Throttle()
+@pytest.mark.parametrize("kind", [Throttle, ThrottleWithHelper])
+def test_an_older_handler_that_reads_the_time_of_a_record_gets_the_virtual_time(kind, request):
+    handler = kind()
     log.addHandler(handler)
     request.addfinalizer(lambda: log.removeHandler(handler))
     assert outcomes_of(alerts_for_two_minutes) == {"ac"}

@@ -55,7 +55,8 @@ from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.rows import doubt_lines
 from happysim.model.note import Note, answered, doubt, unexplored
 from happysim.programs.errors import ProgramError
-from happysim.programs.shims.captures import listen, storing_handlers, text_streams
+from happysim.programs.shims.captures import listen, text_streams
+from happysim.programs.shims.older_handlers import storing_handlers
 from happysim.search.stages.option_notes import ignored
 
 _SKIPS = (pytest.skip.Exception, pytest.xfail.Exception)
