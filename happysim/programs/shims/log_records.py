@@ -76,7 +76,8 @@ def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> An
         add_listener(sandbox, handler)
         _stamp(sandbox, record, sandbox.loop.words)
     # The program need not name its handlers, so its words may lack theirs.
-    if names := _times_read_by(type(handler), sandbox.loop.config.ownership):
+    kind: type = type(handler)
+    if names := _times_read_by(kind, sandbox.loop.config.ownership):
         _stamp(sandbox, record, names)
     accepted = handler.filter(record)
     if not accepted:
