@@ -47,6 +47,8 @@ class VerdictNotes:
     changed: set[str] = field(default_factory=set)
     # The real paths of the log files for which some run's records were discarded.
     log_files: set[str] = field(default_factory=set)
+    # Those of them that were not created for that reason, because of `delay=True`.
+    unopened_log_files: set[str] = field(default_factory=set)
 
 
 @dataclass

@@ -216,9 +216,12 @@ def _names_used_by(code: CodeType, values: list[Any]) -> set[str]:
     if "getattr" in names or "attrgetter" in names:
         constants = (value for part in nested_code(code) for value in part.co_consts)
         names.update(*(text.split(".") for text in constants if type(text) is str))
-    # An import may have renamed a function in C, whose shim is a `partial`.
-    in_c = (value for value in values if issubclass(type(value), BuiltinFunctionType | partial))
-    names.update(getattr(function, "__name__", "") for function in in_c)
+    # An import may have renamed a function. The shim of one in C is a `partial`.
+    for value in values:
+        if issubclass(type(value), FunctionType | BuiltinFunctionType | partial):
+            names.add(getattr(value, "__name__", ""))
+        if type(value) is BuiltinFunctionType:
+            names.add(str(value.__module__).lstrip("_"))
     spaces = [vars(value) for value in values if type(value) is ModuleType]
     spaces += [value.__globals__ for value in values if type(value) is FunctionType]
     return names | {str(space.get("__name__")).partition(".")[0] for space in spaces}

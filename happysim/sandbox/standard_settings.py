@@ -34,8 +34,8 @@ _UNREADABLE = {
     "gc": ("get_debug", "get_threshold", "isenabled"),
     "locale": ("setlocale",),
     "os": ("umask",),
+    "posix": ("umask",),
     "signal": ("getsignal",),
-    "threading": ("stack_size",),
 }
 # The level, `disabled` and `propagate` of a new logger.
 _OF_NEW_LOGGER = logging.NOTSET, False, True
@@ -75,7 +75,7 @@ def unreadable_settings_changed_by(names: Set[str]) -> set[Place]:
         _place_in_c(module, function)
         for module, functions in _UNREADABLE.items()
         for function in functions
-        if function in names
+        if module in names and function in names
     }
 
 

@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import partial
+from logging.handlers import BufferingHandler
 from operator import is_
 from types import FunctionType
 from typing import Any, NamedTuple
@@ -179,7 +180,8 @@ class Version:
             return []
         if issubclass(kind, logging.Logger):
             self._add_logger(place, value)
-            return [logging.root]
+            buffers = [found for found in value.handlers if isinstance(found, BufferingHandler)]
+            return [logging.root, *buffers]
         if kind in (io.StringIO, io.BytesIO) and not value.closed:
             restore = partial(value.__setstate__, value.__getstate__())
             self._add_part(place, partial(_contents_of_file, value), restore, is_copied=True)

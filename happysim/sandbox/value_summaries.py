@@ -19,6 +19,7 @@ from functools import cached_property, partial
 from itertools import count, cycle, islice
 from operator import attrgetter, methodcaller
 from pathlib import PurePath
+from random import SystemRandom  # noqa: TID251 - it only recognizes one
 from types import (
     BuiltinFunctionType,
     FunctionType,
@@ -165,7 +166,8 @@ def _opened(value: Any, ownership: Ownership) -> tuple[Any, list[Any]]:
         return users_code(value, ownership) or kind, []
     if kind is count:
         return repr(value), []
-    if hasattr(kind, "getstate"):  # as `random.Random` has
+    # As `random.Random` has. That of `SystemRandom` raises.
+    if hasattr(kind, "getstate") and not issubclass(kind, SystemRandom):
         return hash(value.getstate()), []
     if kind is bytearray or hasattr(kind, "tobytes"):  # as arrays have
         return hash(bytes(value)), []

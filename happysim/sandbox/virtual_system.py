@@ -12,6 +12,7 @@ import math
 import random  # noqa: TID251 - this module emulates it
 import sys
 import time
+import warnings
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from functools import cached_property
@@ -188,6 +189,15 @@ def _calendar(system: VirtualSystem, caller: FrameType, no_time: None = None) ->
 
 
 def _utc_now(system: VirtualSystem, caller: FrameType) -> Any:
+    if sys.version_info >= (3, 12):
+        warnings.warn_explicit(
+            "datetime.datetime.utcnow() is deprecated; use datetime.datetime.now(datetime.UTC)",
+            DeprecationWarning,
+            caller.f_code.co_filename,
+            caller.f_lineno,
+            caller.f_globals.get("__name__"),
+            caller.f_globals.setdefault("__warningregistry__", {}),
+        )
     return _now(system, caller, datetime.UTC).replace(tzinfo=None)
 
 

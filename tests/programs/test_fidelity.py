@@ -242,6 +242,17 @@ def test_statements_that_contend_for_several_rows_could_deadlock(rows, expected)
 
 @pytest.mark.slow
 @needs_postgres
+@pytest.mark.parametrize(
+    ("condition", "expected"),
+    [("not exists (select from wallet)", {"a lock tried without a delay"}), ("true", set())],
+)
+def test_a_commit_may_come_between_a_snapshot_and_the_try_of_a_lock(condition, expected):
+    ann = program("ann", runs, f"select pg_try_advisory_xact_lock(1) and {condition}")
+    assert searched(postgres_server("db", setup=WALLETS), ann)[1] == expected
+
+
+@pytest.mark.slow
+@needs_postgres
 def test_the_connections_of_all_programs_count_towards_the_limit(monkeypatch):
     def opens():
         with psycopg.connect(URL), psycopg.connect(URL):

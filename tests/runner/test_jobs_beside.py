@@ -28,8 +28,18 @@ def endless():
     return World.of(Dial("a"), Dial("b"), Dial("c"))
 
 
+class Diary(Node):
+    """Unlike a counter, its list cannot be proved for all values."""
+
+    pages: list[int] = []
+
+    @action
+    def write(self, host):
+        self.pages.append(len(self.pages))
+
+
 def also_endless():
-    return World.of(Dial("a"), Dial("b"), Dial("c"), Dial("d"))
+    return World.of(Diary("a"), Diary("b"), Diary("c"), Diary("d"))
 
 
 async def count_forever(counts):

@@ -19,6 +19,7 @@ from logging.handlers import BufferingHandler
 from mimetypes import add_type, guess_type
 from operator import attrgetter
 from socket import setdefaulttimeout as set_timeout
+from types import SimpleNamespace
 from unittest.mock import AsyncMock, MagicMock, Mock, create_autospec
 from urllib.parse import urlparse
 from warnings import simplefilter as set_filter
@@ -238,9 +239,15 @@ def test_a_handler_that_reads_back_a_console_or_a_log_has_no_proof(caplog):
     for write, read in [
         (console.print, lambda: "error" not in console.export_text(clear=False)),
         (logger.error, lambda: len(handler.buffer) < 10**9),
+        (logger.error, lambda: len(logger.handlers[0].buffer) < 10**9),
         (LOG.error, lambda: len(caplog.records) < 10**9),
     ]:
         assert is_caught(write, read, steps=20)
+
+
+def test_a_field_with_the_name_of_a_setter_keeps_the_proof():
+    config = SimpleNamespace(umask=0o22)
+    assert check_with(lambda step: None, lambda: config.umask > 0).holds
 
 
 def test_a_setting_that_cannot_be_read_may_be_allowed():

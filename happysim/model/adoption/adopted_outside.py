@@ -9,6 +9,7 @@ from collections.abc import Callable, Hashable, Iterable, Sequence, Sized
 from contextlib import suppress
 from functools import cached_property
 from itertools import islice
+from traceback import walk_stack
 from types import FrameType
 from typing import Any, ClassVar, NamedTuple
 
@@ -121,12 +122,25 @@ _SHIFT_MAX = 1 << 24
 # This many bytes of the system's entropy serve as an id, as in a UUID. `SystemRandom` takes fewer
 # for a float or a choice.
 _TOKEN_BYTES_MIN = 8
+# More than the frames between a draw of `SystemRandom` and our `entropy`.
+_FRAMES_OF_DRAW = 12
 # The least number of slots in the table of a set.
 _SET_SLOTS_MIN = 8
 # Among the recorded draws of a call: its sets had the reverse order.
 _REVERSED = -1
 # The least that both `datetime` and the float of `time.time()` can show.
 MOMENT_NS = 1000
+
+
+def _outcomes_of_secret_draw() -> int:
+    """Return the number of outcomes of the `SystemRandom.choice` or the like in progress, or 0.
+
+    It draws bits again and again until they are below that number, which a search cannot exhaust.
+    """
+    for frame, _ in islice(walk_stack(sys._getframe()), _FRAMES_OF_DRAW):
+        if frame.f_code is vars(random.Random)["_randbelow_with_getrandbits"].__code__:
+            return int(frame.f_locals["n"])
+    return 0
 
 
 class ClockWasRead(SearchRestart):
@@ -449,6 +463,9 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
 
     def entropy(self, length: int) -> bytes:
         if length < _TOKEN_BYTES_MIN:
+            if outcomes := _outcomes_of_secret_draw():
+                unused_bits = 8 * length - outcomes.bit_length()
+                return (self.below(outcomes) << unused_bits).to_bytes(length)
             return self.chosen.randbytes(length)
         self.tokens += 1
         drawn = self.below(1 << 8 * length, is_token=True).to_bytes(length, "little")

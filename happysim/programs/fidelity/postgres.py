@@ -107,6 +107,11 @@ ROW_LOCKS = TABLE.sampled(
     "rows locked in one step",
     "two statements that each lock several rows did not interleave, so they could not deadlock",
 )
+TRIED_LOCK = TABLE.sampled(
+    "A statement that reads a table and tries an advisory lock",
+    "a lock tried without a delay",
+    "nothing came between the snapshot of a statement and its try of an advisory lock",
+)
 ROW_ORDER = TABLE.sampled(
     "Several rows of a table, a `LIMIT` or an aggregate such as `array_agg`, without `ORDER BY`",
     "rows without ORDER BY",

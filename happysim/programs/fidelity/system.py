@@ -182,8 +182,13 @@ SET_ORDER = PYTHON.sampled(
     "few orders of sets",
     "not all orders of a set were tried ({})",
 )
-REUSED_ID = PYTHON.sampled(
-    "An `id` that a new object takes over from a freed one",
-    "no reused id",
-    "Python may give an object the `id` of a freed one, which was not tried ({})",
+OTHER_IDS = PYTHON.sampled(
+    "The `id` of several objects",
+    "one id for each object",
+    "ids only counted up, but Python's have any order, and reuse those of freed objects ({})",
+)
+COLLECTED_CYCLES = PYTHON.sampled(
+    "`gc.collect` in a marked test, if warnings are errors",
+    "finalizers in cycles",
+    "errors of the finalizers that gc.collect() ran were not checked ({})",
 )

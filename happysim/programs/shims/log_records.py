@@ -10,9 +10,10 @@ import logging
 import os
 import sys
 import traceback
-from collections.abc import Callable, Collection
-from functools import lru_cache, partial
+from collections.abc import Callable
+from functools import partial
 from logging.handlers import BufferingHandler
+from tempfile import TemporaryFile
 from typing import Any
 
 from happysim.model.latency import NS_PER_S
@@ -22,9 +23,8 @@ from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.log_text import only_to_show
-from happysim.sandbox.named_places import Walk
 from happysim.sandbox.output import writes_out
-from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
+from happysim.sandbox.ownership import Owner, owner_of_file
 
 _NS_PER_MS = 10**6
 
@@ -41,17 +41,16 @@ def _log(sandbox: ProgramSandbox, real: Any, logger: Any, record: Any) -> None:
         sandbox.loop.logged.append(logged_stack(str(record.msg), error, sandbox.loop))
     if not sandbox.listeners and logger.name == "asyncio" and _is_made_by_loop(record):
         return  # A counterexample shows these; see `Loop.logged`.
-    _stamp(sandbox, record, sandbox.loop.words)
+    _stamp(sandbox, record)
     real(logger, record)
 
 
-def _stamp(sandbox: ProgramSandbox, record: logging.LogRecord, names: Collection[str]) -> None:
+def _stamp(sandbox: ProgramSandbox, record: logging.LogRecord) -> None:
     """Give `record` the run's time and ids, unless it is only written out.
 
-    It may become a part of a state, so it must be the same in each run. `names` are those in the
-    code that may read it.
+    It may become a part of a state, so it must be the same in each run.
     """
-    if not TIMES_OF_RECORDS.isdisjoint(names) and is_in_logger():
+    if not TIMES_OF_RECORDS.isdisjoint(sandbox.loop.words) and is_in_logger():
         elapsed_ns = sandbox.elapsed_ns(sys._getframe())
     elif sandbox.listeners or sandbox.output.is_muted:
         elapsed_ns = 0
@@ -74,11 +73,7 @@ def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> An
     if isinstance(handler, BufferingHandler) and handler not in sandbox.listeners:
         sandbox.patches.follow_items(handler.buffer)  # It is older than the run.
         add_listener(sandbox, handler)
-        _stamp(sandbox, record, sandbox.loop.words)
-    # The program need not name its handlers, so its words may lack theirs.
-    kind: type = type(handler)
-    if names := _times_read_by(kind, sandbox.loop.config.ownership):
-        _stamp(sandbox, record, names)
+        _stamp(sandbox, record)
     accepted = handler.filter(record)
     if not accepted:
         return accepted
@@ -93,14 +88,6 @@ def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> An
     finally:
         handler.release()
     return accepted
-
-
-@lru_cache
-def _times_read_by(kind: type, ownership: Ownership) -> frozenset[str]:
-    """Return the times of a record that the user's code names, from the handler class `kind`."""
-    walk = Walk(ownership)
-    sandboxed(None, walk.follow, [kind])
-    return TIMES_OF_RECORDS & walk.users_names
 
 
 def _acquire_handler(sandbox: ProgramSandbox, real: Any, handler: Any) -> None:
@@ -121,19 +108,45 @@ def _is_discarded(sandbox: ProgramSandbox, handler: logging.Handler) -> bool:
     """Return whether `handler` must not emit records in the current step."""
     if handler in sandbox.listeners:
         return False
-    ownership = sandbox.loop.config.ownership
-    emitter = ownership.of_module(type(handler).emit.__module__)
-    if emitter is Owner.USER and isinstance(handler, logging.StreamHandler):
-        _note_file(sandbox, handler)
-        return False  # It may also count the record, or raise.
     if writes_out(handler):
         return sandbox.is_replayed or sandbox.output.is_muted
     # A library's handler may send a record away, and has had those of a replayed step.
-    return sandbox.is_replayed and ownership.of_module(type(handler).__module__) is Owner.LIBRARY
+    owner = sandbox.loop.config.ownership.of_module(type(handler).__module__)
+    return sandbox.is_replayed and owner is Owner.LIBRARY
 
 
 def _discard(sandbox: ProgramSandbox, handler: logging.Handler, record: logging.LogRecord) -> None:
-    """Format `record` for the effects of that, but do not write it."""
+    """Handle `record` for the effects of that, but do not write it."""
+    config = sandbox.loop.config
+    if isinstance(handler, logging.FileHandler):
+        path = sandboxed(None, os.path.realpath, handler.baseFilename)
+        config.notes.log_files.add(path)
+        if handler.stream is None:
+            config.notes.unopened_log_files.add(path)
+    emitter = config.ownership.of_module(type(handler).emit.__module__)
+    if emitter is Owner.USER and isinstance(handler, logging.StreamHandler):
+        _emit_to_nowhere(sandbox, handler, record)
+    else:
+        _only_format(sandbox, handler, record)
+    sandbox.output.take(record)
+
+
+def _emit_to_nowhere(sandbox: ProgramSandbox, handler: Any, record: logging.LogRecord) -> None:
+    """Call the user's `emit`, which may also count or raise, with a file that nothing reads."""
+    sandbox.patches.follow(handler, "stream")
+    stream = handler.stream
+    # It is a real file, because `emit` may sync it.
+    with sandboxed(None, partial(TemporaryFile, "w", encoding="utf-8")) as nowhere:
+        handler.stream = nowhere
+        try:
+            handler.emit(record)
+        finally:
+            handler.stream = stream
+
+
+def _only_format(
+    sandbox: ProgramSandbox, handler: logging.Handler, record: logging.LogRecord
+) -> None:
     # In a test, pytest's handler keeps each record alive, and raises if it cannot format one.
     is_of_test = sandbox.loop.config.is_test and type(handler).__name__ == "LogCaptureHandler"
     if is_of_test:
@@ -143,15 +156,6 @@ def _discard(sandbox: ProgramSandbox, handler: logging.Handler, record: logging.
     except Exception:  # Other handlers only print the error, as a counterexample does.
         if is_of_test:
             handler.handleError(record)
-    sandbox.output.take(record)
-    _note_file(sandbox, handler)
-
-
-def _note_file(sandbox: ProgramSandbox, handler: logging.Handler) -> None:
-    """Forbid reading the file of `handler`, which does not have just the records of this run."""
-    if isinstance(handler, logging.FileHandler):
-        path = sandboxed(None, os.path.realpath, handler.baseFilename)
-        sandbox.loop.config.notes.log_files.add(path)
 
 
 def _format(handler: logging.Handler, record: logging.LogRecord) -> None:

@@ -9,13 +9,19 @@ import io
 import logging
 import sys
 from collections import deque
+from logging.handlers import MemoryHandler
 from types import FunctionType
 from typing import Any
 
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.sandbox.cpython import stored_attributes
+from happysim.sandbox.named_places import walk_of
+from happysim.sandbox.older_threads import older_threads
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.standard_settings import all_loggers
+
+_OF_ALL_HANDLERS = frozenset(vars(logging.NullHandler()))
+_DATA = (list, tuple, dict, set, deque, bytearray)
 
 
 def storing_handlers() -> list[logging.Handler]:
@@ -29,39 +35,54 @@ def installed_filters() -> tuple[Any, ...]:
     return tuple(found for owner in owners for found in owner.filters)
 
 
-def containers_of_handlers(ownership: Ownership) -> tuple[Any, ...]:
-    """Return the lists, dicts, sets and deques in the attributes of the user's handlers."""
-    return tuple(
-        value
-        for handler in _installed_handlers()
-        for name, value in _attributes_of(handler).items()
-        if name != "filters" and isinstance(value, list | dict | set | deque)
-        if _is_users(type(handler), ownership) and not name.startswith("__")
-    )
+class HandlerState:
+    """What the user's handlers may change, apart from their files and connections.
 
+    `roots` are their classes and the data that they hold. `attributes` has each handler with the
+    name of each attribute. A run tracks these one by one, because a file cannot be hashed.
+    """
 
-def assigned_by_handlers(ownership: Ownership) -> list[tuple[logging.Handler, str]]:
-    """Return each handler with the name of each attribute that the user's methods assign to."""
-    found = []
-    for handler in _installed_handlers():
-        bases = [base for base in type(handler).__mro__ if _is_users(base, ownership)]
-        members = [member for base in bases for member in vars(base).values()]
-        codes = [member.__code__ for member in members if type(member) is FunctionType]
-        names = {name for code in codes for name in stored_attributes(code)}
-        found += [(handler, name) for name in sorted(names)]
-    return found
+    def __init__(self, ownership: Ownership) -> None:
+        self.roots: list[Any] = []
+        self.attributes: list[tuple[logging.Handler, str]] = []
+        self._ownership = ownership
+        for handler in _installed_handlers():
+            if self._is_users(type(handler)) and not self._has_own_thread(handler):
+                self._add(handler)
 
+    def _add(self, handler: logging.Handler) -> None:
+        self.roots.append(type(handler))
+        names = set(vars(handler))
+        for base in filter(self._is_users, type(handler).__mro__):
+            for name, member in vars(base).items():
+                if type(member) is FunctionType:
+                    names |= stored_attributes(member.__code__)
+                elif not name.startswith("__"):
+                    names.add(name)
+        for name in sorted(names - _OF_ALL_HANDLERS):
+            self.attributes.append((handler, name))
+            value = vars(handler).get(name)
+            if isinstance(value, _DATA) or self._is_users(type(value)):
+                self.roots.append(value)
 
-def _is_users(kind: type, ownership: Ownership) -> bool:
-    return ownership.of_module(kind.__module__) is Owner.USER
+    def _is_users(self, kind: type) -> bool:
+        return self._ownership.of_module(kind.__module__) is Owner.USER
+
+    def _has_own_thread(self, handler: logging.Handler) -> bool:
+        """Return whether an older thread takes the records of `handler`, as to send them away."""
+        threads = older_threads(self._ownership)
+        if not threads:
+            return False
+        kind: type = type(handler)
+        named = [look() for look in walk_of(kind, self._ownership).places.values()]
+        shared = {id(value) for value in (handler, *vars(handler).values(), *named)}
+        return any(not shared.isdisjoint(thread.footprint.held) for thread in threads)
 
 
 def _installed_handlers() -> list[logging.Handler]:
-    return list(dict.fromkeys(handler for logger in all_loggers() for handler in logger.handlers))
-
-
-def _attributes_of(handler: logging.Handler) -> dict[str, Any]:
-    return {**vars(type(handler)), **vars(handler)}
+    handlers = [handler for logger in all_loggers() for handler in logger.handlers]
+    targets = [handler.target for handler in handlers if isinstance(handler, MemoryHandler)]
+    return list(dict.fromkeys([*handlers, *filter(None, targets)]))
 
 
 def _stores_records(handler: logging.Handler) -> bool:
@@ -69,6 +90,6 @@ def _stores_records(handler: logging.Handler) -> bool:
     if type(stream := vars(handler).get("stream")) is io.StringIO:
         is_standard = stream in (sys.stdout, sys.stderr) or "happysim_mutes" in vars(stream)
         return not is_standard and kind.__module__ != "_pytest.logging"
-    attributes = {**_attributes_of(handler), "filters": None}
+    attributes = {**vars(kind), **vars(handler), "filters": None}
     has_list = any(type(value) in (list, deque) for value in attributes.values())
     return has_list and is_isolated(kind.__module__)

@@ -7,13 +7,16 @@ import concurrent.futures.thread
 import queue
 import sys
 import threading
+import warnings
 from collections.abc import Callable
 from concurrent.futures import Future
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
 from happysim.programs.errors import is_assertion
-from happysim.programs.frames import is_aside
+from happysim.programs.fidelity.system import COLLECTED_CYCLES
+from happysim.programs.frames import is_aside, own_caller, place
 from happysim.programs.heap.stable_hashes import replace_identity_hash
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.threads.executor import WORKERS
@@ -238,6 +241,14 @@ def _retrieve(sandbox: ProgramSandbox, real: Any, future: Any, *args: Any, **kwa
                 failed.remove(future)
 
 
+def _collect(sandbox: ProgramSandbox, /, *args: Any, **kwargs: Any) -> int:
+    """Emulate `gc.collect`. It drops the errors of finalizers, which may be of other runs."""
+    config = sandbox.loop.config
+    if config.is_test and any(action == "error" for action, *_ in warnings.filters):
+        config.notes.gaps.add(COLLECTED_CYCLES.note(place(own_caller(config.ownership))))
+    return sandbox.loop.collect(*args, **kwargs)
+
+
 # -- event loops ---------------------------------------------------------------------------------
 
 
@@ -250,10 +261,31 @@ def _get_loop(sandbox: ProgramSandbox, real: Any, policy: Any) -> Any:
     loop, me = sandbox.loop, sandbox.loop.threads.current
     if me is not None and me.event_loop is not None:
         return me.event_loop
-    if me is not None and me.number:
+    if me is not None and (me.number or me.has_set_loop):
         raise RuntimeError(f"There is no current event loop in thread {me.face.name!r}.")
+    if sys.version_info >= (3, 14) and loop.config.is_plain:
+        real(policy)  # It raises unless a loop was set before the run.
     loop.is_lent = loop.config.is_plain
     return loop
+
+
+def loop_for_plugin() -> Any:
+    """Return the current loop. If there is none, set the run's own, as an async plugin would."""
+    if running := asyncio._get_running_loop():
+        return running
+    sandbox = here.sandbox
+    if not isinstance(sandbox, ProgramSandbox):  # The test is repeated on stock asyncio.
+        with suppress(RuntimeError):
+            return asyncio.get_event_loop()
+        asyncio.set_event_loop(asyncio.new_event_loop())
+        return asyncio.get_event_loop()
+    me = sandbox.loop.threads.current
+    if me is None:
+        return sandbox.loop
+    if me.event_loop is None:
+        sandbox.loop.is_lent = sandbox.loop.config.is_plain
+        me.event_loop = sandbox.loop
+    return me.event_loop
 
 
 def _set_loop(sandbox: ProgramSandbox, real: Any, policy: Any, loop: Any) -> None:
@@ -261,6 +293,7 @@ def _set_loop(sandbox: ProgramSandbox, real: Any, policy: Any, loop: Any) -> Non
     # The main thread of an async program always has its running loop.
     if me is not None and (me.number or sandbox.loop.config.is_plain):
         me.event_loop = loop
+        me.has_set_loop = True
         if not me.number:
             sandbox.loop.current_loop = id(loop)
 
@@ -288,7 +321,7 @@ SHIMS: dict[str, Callable[..., Any]] = {
     "concurrent.futures._base:_AcquireFutures.__init__": _order_futures,
     "concurrent.futures:Future.result": _retrieve,
     "concurrent.futures:Future.exception": _retrieve,
-    "gc:collect": lambda sandbox, *args, **kwargs: sandbox.loop.collect(*args, **kwargs),
+    "gc:collect": _collect,
     "asyncio:new_event_loop": _new_loop,
     "asyncio.events:new_event_loop": _new_loop,
     f"asyncio.events:{_POLICY}.new_event_loop": _new_loop,

@@ -19,7 +19,7 @@ from happysim.model.note import (
     doubt,
     sampled,
 )
-from happysim.programs.fidelity.system import REUSED_ID
+from happysim.programs.fidelity.system import OTHER_IDS
 from happysim.programs.frames import (
     callers,
     is_aside,
@@ -312,21 +312,14 @@ def program_id(thing: object) -> int:
     # Python reuses an object's plain weak reference.
     is_weak = type(thing).__weakrefoffset__ != 0
     held = ref(thing) if is_weak else thing
-    for number, entry in enumerate(sandbox.identified, 1):  # No variable may hold an object.
-        if entry[0] is held and entry[1] is is_weak:
+    for number, (other, is_other_weak) in enumerate(sandbox.identified, 1):
+        if other is held and is_other_weak is is_weak:
             return number
     # A line that is discarded must not add to the state.
     if code.co_name in ("__repr__", "__str__") and not sandbox.listeners and is_in_logger():
         return id(thing)
     config = sandbox.loop.config
-    if config.ownership.of_frame(caller) is Owner.USER and any(map(_is_freed, sandbox.identified)):
-        config.notes.gaps.add(REUSED_ID.note(place(caller)))
+    if sandbox.identified and config.ownership.of_frame(caller) is Owner.USER:
+        config.notes.gaps.add(OTHER_IDS.note(place(caller)))
     sandbox.identified.append((held, is_weak))
     return len(sandbox.identified)
-
-
-def _is_freed(entry: tuple[Any, bool]) -> bool:
-    """Return whether the program has dropped the object of this entry of `identified`."""
-    if entry[1]:
-        return entry[0]() is None
-    return sys.getrefcount(entry[0]) == 2  # The entry and the argument.

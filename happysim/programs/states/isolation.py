@@ -51,11 +51,7 @@ from happysim.programs.heap.thread_data import ThreadData, rewind_named
 from happysim.programs.net import hidden_mocks
 from happysim.programs.shims import repeatable
 from happysim.programs.shims.files.preopened import FILE_TYPES, Preopened
-from happysim.programs.shims.older_handlers import (
-    assigned_by_handlers,
-    containers_of_handlers,
-    installed_filters,
-)
+from happysim.programs.shims.older_handlers import HandlerState, installed_filters
 from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import program_id
 from happysim.programs.shims.virtual_descriptors import guard_ctypes
@@ -104,17 +100,16 @@ class Isolation:
         self.config, self.context = config, copy_context()
         # A list, so that a run can have its own copies of them.
         self.arguments = list(config.arguments)
+        self.log_handlers = HandlerState(config.ownership)
         roots = {
             getattr(config.target, "__name__", "app"): config.target,
             "arguments": self.arguments,
             "patches": tuple(patched_values()),
             "log filters": installed_filters(),
-            "log handlers": containers_of_handlers(config.ownership),
+            "log handlers": tuple(self.log_handlers.roots),
             "submit": config.submission and config.submission.submit,
         }
         self._roots = roots
-        # A run tracks these one by one, because a handler's file or connection cannot be hashed.
-        self.assigned_by_handlers = assigned_by_handlers(config.ownership)
         install_shims()
         repeatable.install()
         hidden_mocks.reveal_all(config.ownership)

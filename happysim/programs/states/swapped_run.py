@@ -37,7 +37,7 @@ class SwappedRun:
         self.sandbox = ProgramSandbox(loop)
         self.sandbox.stored_ids = isolation.stored_ids
         follow_streams(self.sandbox)
-        for owner, name in (*isolation.reachable.assigned, *isolation.assigned_by_handlers):
+        for owner, name in (*isolation.reachable.assigned, *isolation.log_handlers.attributes):
             self.sandbox.patches.follow(owner, name)
         self.changed = sandboxed(None, isolation.fresh)
         # Whether a search has paused it.

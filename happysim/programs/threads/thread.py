@@ -60,6 +60,7 @@ class ProgramThread:
     has_timed_out = False
     # The loop that it has passed to `asyncio.set_event_loop`.
     event_loop: Any = None
+    has_set_loop: bool = False
     # Identifies the last step in which it ran; empty during that step.
     last_step = ""
     # Saved when it pauses: the frame that was preempted between lines, its context variables, and

@@ -30,6 +30,8 @@ CHOICES = {
     "high bit": lambda member: random.getrandbits(64) >> 54 == 0,
     "uuid": lambda member: uuid.uuid4().hex,
     "token": lambda member: secrets.token_hex(8),
+    "secret choice": lambda member: secrets.choice("ab"),
+    "secret number": lambda member: secrets.randbelow(1000) < 999,
     "first": lambda member: next(iter(member.names)),
     "first frozen": lambda member: next(iter(member.frozen)),
     "twice": lambda member: list(member.names) == list(member.names),
@@ -116,7 +118,16 @@ def differ(world):
     return len(set(chosen_in(world))) == len(chosen_in(world))
 
 
-@pytest.mark.parametrize("how", ["rarely", "almost always", "high bit", "first", "first frozen"])
+def test_a_small_secret_choice_has_exactly_its_outcomes():
+    seen = set()
+    collects = always(pair, how="secret choice")(lambda w: not seen.update(chosen_in(w)))
+    assert check(collects, by=bfs()).holds
+    assert seen == {"a", "b"}
+
+
+@pytest.mark.parametrize(
+    "how", ["rarely", "almost always", "high bit", "secret number", "first", "first frozen"]
+)
 def test_another_outcome_is_found_and_its_trace_replays(how, pytestconfig):
     verdict = check(agree.over(pair, how=how), by=bfs())
     assert verdict.broken

@@ -12,8 +12,8 @@ def checked(main):
     return check(no_deadlock(lambda: World.of(program("p", main))), max_worlds=100)
 
 
-def audit(path):
-    logger, handler = logging.getLogger("audit"), logging.FileHandler(path)
+def audit(path, delay=False):
+    logger, handler = logging.getLogger("audit"), logging.FileHandler(path, delay=delay)
     logger.addHandler(handler)
     logger.warning("payment")
     logger.removeHandler(handler)
@@ -47,3 +47,19 @@ def test_a_file_that_is_being_iterated_is_rejected_only_if_it_is_used(tmp_path):
         with pytest.raises(HappysimError, match=r"rows\.csv, which was being iterated"):
             checked(lambda: list(rows))
         assert list(rows) == ["ann\n", "bob\n"]
+
+
+@pytest.mark.parametrize("delay", [False, True])
+def test_a_program_cannot_tell_from_the_status_of_its_log_file_that_it_is_empty(delay, tmp_path):
+    path = tmp_path / "audit.log"
+
+    def has_no_size():
+        audit(path)
+        assert path.stat().st_size == 0
+
+    def does_not_exist():
+        audit(path, delay=True)
+        assert not path.exists()
+
+    with pytest.raises(HappysimError, match=r"audit\.log, which lacks its log records"):
+        checked(does_not_exist if delay else has_no_size)

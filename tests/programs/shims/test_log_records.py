@@ -288,6 +288,61 @@ def test_the_users_emit_of_a_file_handler_runs_with_its_own_counter(limit, reque
     verdict = verdict_on(program("main", logs_two_errors))
     assert verdict.holds if limit == 2 else verdict.broken
     assert handler.count == 0
+    assert (tmp_path / "errors.log").read_text() == ""
+
+
+class Tally:
+    count = 0
+
+
+class CountsInHelper(logging.StreamHandler):
+    total = 0
+
+    def __init__(self):
+        super().__init__()
+        self.tally = Tally()
+
+    def emit(self, record):
+        self.tally.count += 1
+        CountsInHelper.total += 1
+        SENT.append((self.tally.count, self.total))
+
+
+async def logs_and_returns_sent():
+    await logs_two_errors()
+    return tuple(SENT)
+
+
+def test_each_run_has_its_own_class_and_objects_of_an_older_handler(request):
+    handler = CountsInHelper()
+    log.addHandler(handler)
+    request.addfinalizer(lambda: log.removeHandler(handler))
+    assert outcomes_of(logs_and_returns_sent) == {((1, 1), (2, 2))}
+
+
+class Ships(logging.Handler):
+    def __init__(self):
+        super().__init__()
+        self.batch = []
+        self.is_closed = threading.Event()
+        self.thread = threading.Thread(target=self.ship)
+        self.thread.start()
+
+    def ship(self):
+        while not self.is_closed.wait(0.05):
+            self.batch.clear()
+
+    def emit(self, record):
+        self.batch.append(record.msg)
+
+
+def test_a_handler_with_a_thread_of_its_own_is_no_part_of_a_run(request):
+    handler = Ships()
+    log.addHandler(handler)
+    request.addfinalizer(handler.thread.join)
+    request.addfinalizer(handler.is_closed.set)
+    request.addfinalizer(lambda: log.removeHandler(handler))
+    assert verdict_on(program("main", logs_two_errors)).holds
 
 
 SENT = []

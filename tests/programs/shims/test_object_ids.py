@@ -1,35 +1,56 @@
-"""A program's `id` is the same in every run, so no object takes over that of a freed one."""
+"""A program's ids count up, although Python's have any order, and are used again."""
+
+import asyncio
 
 import pytest
 
 from happysim import program
-from tests.support.programs import arrival, verdict_on
+from tests.support.programs import verdict_on
 
 
 class Request:
     pass
 
 
-async def answers_each_once(make, is_kept):
+def answers_each_once(make):
     answered = set()
-    kept = []
     for _ in range(2):
-        request = make()
-        assert id(request) not in answered
-        answered.add(id(request))
-        await arrival()
-        if is_kept:
-            kept.append(request)
-        del request
+        key = id(make())
+        assert key not in answered
+        answered.add(key)
 
 
-@pytest.mark.parametrize("make", [Request, list])
-def test_an_id_after_a_freed_object_makes_a_sample(make):
-    verdict = verdict_on(program("main", answers_each_once, make, False))
+async def runs_each_task_once():
+    async def own_id():
+        return id(asyncio.current_task())
+
+    assert await asyncio.create_task(own_id()) != await asyncio.create_task(own_id())
+
+
+def relies_on_their_order():
+    first = Request()
+    second = Request()
+    assert id(first) < id(second)
+
+
+@pytest.mark.parametrize(
+    "main",
+    [
+        (answers_each_once, Request),
+        (answers_each_once, list),
+        (runs_each_task_once,),
+        (relies_on_their_order,),
+    ],
+)
+def test_the_ids_of_two_objects_make_a_sample(main):
+    verdict = verdict_on(program("main", *main))
     assert verdict.is_sampled
-    assert "`id` of a freed one" in verdict.reason
+    assert "ids only counted up" in verdict.reason
 
 
-@pytest.mark.parametrize("make", [Request, list])
-def test_the_ids_of_living_objects_keep_the_proof(make):
-    assert verdict_on(program("main", answers_each_once, make, True)).holds
+def test_the_id_of_one_object_keeps_the_proof():
+    def main():
+        request = Request()
+        assert len({id(request) for _ in range(2)}) == 1
+
+    assert verdict_on(program("main", main)).holds

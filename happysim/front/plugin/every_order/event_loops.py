@@ -14,6 +14,7 @@ from typing import Any, NoReturn
 import pytest
 
 from happysim.programs.errors import ProgramError
+from happysim.programs.shims.threads import loop_for_plugin
 
 _STOCK = (asyncio.SelectorEventLoop, getattr(asyncio, "ProactorEventLoop", None))
 # How far from the value of a fixture to look for real I/O, in references and in objects.
@@ -39,7 +40,7 @@ def in_place_of(loop: Any, source: str) -> Callable[[], Any] | None:
 
 
 def _own_loop(task_factory: Any, handler: Any) -> asyncio.AbstractEventLoop:
-    loop = asyncio.get_event_loop()
+    loop: asyncio.AbstractEventLoop = loop_for_plugin()
     if task_factory is not None:
         loop.set_task_factory(task_factory)
     if handler is not None:
@@ -48,7 +49,7 @@ def _own_loop(task_factory: Any, handler: Any) -> asyncio.AbstractEventLoop:
 
 
 def _reject(what: str) -> NoReturn:
-    loop: Any = asyncio.get_event_loop()
+    loop: Any = loop_for_plugin()
     loop.reject(what, _ONLY_ASYNCIO)
     raise AssertionError("unreachable")
 

@@ -31,6 +31,7 @@ from _pytest.logging import caplog_records_key
 from happysim.front.reporting.errors_as_text import causes_of
 from happysim.model.note import Note, NoteKind
 from happysim.programs.errors import ProgramError
+from happysim.programs.shims.threads import loop_for_plugin
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.intercept import here
 
@@ -132,7 +133,7 @@ def _on_a_thread(*calls: Call) -> None:
     try:
         step = next(steps)
         while step is not None:
-            loop, context = asyncio.get_event_loop(), copy_context()
+            loop, context = loop_for_plugin(), copy_context()
             try:
                 result = loop.run_until_complete(loop.create_task(_awaited(step), context=context))
             except _SKIPS as skip:

@@ -94,6 +94,8 @@ def features_of(sql: str, definitions: str, volatile: Mapping[str, str]) -> Feat
         notes.append(rows.TRANSACTION_IDS.note())
     if queries > 1:
         notes.append(rows.SEVERAL.note())
+    if queries > 0 and any(name.startswith("pg_try_advisory") for name in called):
+        notes.append(rows.TRIED_LOCK.note())
     if may_write and commits and queries > 0:
         notes.append(rows.JOINT_COMMIT.note())
     return Features(

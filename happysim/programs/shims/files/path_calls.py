@@ -28,6 +28,7 @@ from happysim.programs.shims.files.overlay import (
 from happysim.programs.shims.files.virtual_disk import IsReal, Node, OpenFile, VirtualDisk
 
 _O_TMPFILE = getattr(os, "O_TMPFILE", -1)
+_READERS_OF_SIZE = frozenset({"st_size", "getsize"})
 _CHANGES = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
 _Fd = int | None
 
@@ -98,10 +99,7 @@ def _open(
         raise failure(errno.EISDIR)
     found = disk.reach(path, dir_fd, follows, bool(flags & _CHANGES))
     if not flags & os.O_WRONLY and found in disk.loop.config.notes.log_files and not is_aside():
-        raise NotEmulated(
-            f"reads {found}, which lacks its log records because a check discards them",
-            "log to an io.StringIO, or use pytest's caplog",
-        )
+        raise _lacks_records(found)
     status, slash = disk.overlay.status(found), _trailing_slash(path)
     if status is None:
         if not flags & os.O_CREAT or slash:
@@ -130,7 +128,20 @@ def _stat(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None, follow_symlinks: 
         return disk.virtual_stat(system.fstat(file.real), file.node)
     if _trailing_slash(path):
         return disk.status(_existing(disk, path, dir_fd, follow_symlinks))
-    return disk.status(disk.reach(path, dir_fd, follow_symlinks))
+    found = disk.reach(path, dir_fd, follow_symlinks)
+    notes = disk.loop.config.notes
+    if found in notes.log_files and not is_aside():
+        may_read_size = not _READERS_OF_SIZE.isdisjoint(disk.loop.words)
+        if may_read_size or found in notes.unopened_log_files:
+            raise _lacks_records(found)
+    return disk.status(found)
+
+
+def _lacks_records(log_file: str) -> NotEmulated:
+    return NotEmulated(
+        f"reads {log_file}, which lacks its log records because a check discards them",
+        "log to an io.StringIO, or use pytest's caplog",
+    )
 
 
 def _lstat(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None) -> Any:

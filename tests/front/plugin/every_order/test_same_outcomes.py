@@ -162,6 +162,33 @@ class TestCase(unittest.TestCase):
         pass
 """
 
+OLD_CALLS = """
+import datetime
+from contextlib import closing
+
+def test_failed_the_loop_of_a_finished_run_is_asked_for():
+    asyncio.run(asyncio.sleep(0))
+    asyncio.get_event_loop()
+
+def test_passed_a_loop_is_set_first():
+    with closing(asyncio.new_event_loop()) as loop:
+        asyncio.set_event_loop(loop)
+        asyncio.get_event_loop().run_until_complete(asyncio.sleep(0))
+        asyncio.set_event_loop(None)
+
+if sys.version_info >= (3, 12):
+    def test_failed_utcnow_is_deprecated():
+        datetime.datetime.utcnow()
+
+    def test_passed_that_warning_is_expected():
+        with pytest.warns(DeprecationWarning, match="utcnow"):
+            datetime.datetime.utcnow()
+
+if sys.version_info >= (3, 14):
+    def test_failed_no_loop_was_set():
+        asyncio.get_event_loop().run_until_complete(asyncio.sleep(0))
+"""
+
 WARNINGS = """
 def test_failed_a_log_message_cannot_be_formatted():
     logging.getLogger("app").warning("%d items", "three")
@@ -672,6 +699,7 @@ TABLES = {
     "hypothesis": HYPOTHESIS,
     "exits": EXITS,
     "warnings": WARNINGS,
+    "old calls": OLD_CALLS,
     "fixtures": FIXTURES,
     "order of fixtures": ORDER_OF_FIXTURES,
     "marks": MARKS,
@@ -707,3 +735,11 @@ def test_the_mark_changes_no_outcome(pytester, table) -> None:
     assert not [name for name, text in texts.items() if any(word in text for word in CONFUSIONS)]
     if table is HYPOTHESIS:
         assert "written down" in texts["test_failed_with_a_note"]
+
+
+@pytest.mark.parametrize(("options", "proofs"), [(["-Werror"], 0), ([], 1)])
+def test_a_collection_leaves_no_proof_if_warnings_are_errors(pytester, options, proofs) -> None:
+    pytester.makepyfile("import gc, pytest\n@pytest.mark.every_order\ndef test_it(): gc.collect()")
+    result = pytester.runpytest_subprocess("-p", "no:cacheprovider", *options)
+    result.assert_outcomes(passed=1)
+    result.stdout.fnmatch_lines([f"happysim: {proofs} proved*"])
