@@ -234,7 +234,7 @@ class Picker:
         return self.source.randrange(3)
 
 
-def test_an_adopted_system_random_draws_one_outcome_and_the_verdict_says_so() -> None:
+def test_an_adopted_system_random_draws_each_outcome() -> None:
     class Holder(Node):
         picker: Picker
         got: int = -1
@@ -243,6 +243,7 @@ def test_an_adopted_system_random_draws_one_outcome_and_the_verdict_says_so() ->
         def pick(self, host):
             self.got = self.picker.pick()
 
-    verdict = check(always(World.of(Holder("a", adopt(Picker))))(lambda world: world["a"].got < 3))
-    assert verdict.holds
-    assert "only one outcome was tried" in str(verdict)
+    never = always(World.of(Holder("a", adopt(Picker))))
+    verdicts = [check(never(lambda world, n=n: world["a"].got != n)) for n in range(4)]
+    assert [verdict.broken for verdict in verdicts] == [True, True, True, False]
+    assert verdicts[-1].holds

@@ -185,7 +185,8 @@ SET_ORDER = PYTHON.sampled(
 OTHER_IDS = PYTHON.sampled(
     "The `id` of several objects",
     "one id for each object",
-    "ids only counted up, but Python's have any order, and reuse those of freed objects ({})",
+    "ids only counted up, but Python's have any order, and reuse those of freed objects ({}); "
+    'if nothing depends on that, pass allows=["chance"]',
 )
 COLLECTED_CYCLES = PYTHON.sampled(
     "`gc.collect` in a marked test, if warnings are errors",

@@ -319,7 +319,8 @@ def program_id(thing: object) -> int:
     if code.co_name in ("__repr__", "__str__") and not sandbox.listeners and is_in_logger():
         return id(thing)
     config = sandbox.loop.config
-    if sandbox.identified and config.ownership.of_frame(caller) is Owner.USER:
+    is_users = config.ownership.of_frame(caller) is Owner.USER
+    if is_users and sandbox.identified and "chance" not in config.allows:
         config.notes.gaps.add(OTHER_IDS.note(place(caller)))
     sandbox.identified.append((held, is_weak))
     return len(sandbox.identified)

@@ -54,3 +54,7 @@ def test_the_id_of_one_object_keeps_the_proof():
         assert len({id(request) for _ in range(2)}) == 1
 
     assert verdict_on(program("main", main)).holds
+
+
+def test_allowing_chance_keeps_the_proof():
+    assert verdict_on(program("main", relies_on_their_order), allows=["chance"]).holds

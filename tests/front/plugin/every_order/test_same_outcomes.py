@@ -737,9 +737,9 @@ def test_the_mark_changes_no_outcome(pytester, table) -> None:
         assert "written down" in texts["test_failed_with_a_note"]
 
 
-@pytest.mark.parametrize(("options", "proofs"), [(["-Werror"], 0), ([], 1)])
-def test_a_collection_leaves_no_proof_if_warnings_are_errors(pytester, options, proofs) -> None:
+@pytest.mark.parametrize(("options", "verdict"), [(["-Werror"], "sampled"), ([], "proved")])
+def test_a_collection_leaves_no_proof_if_warnings_are_errors(pytester, options, verdict) -> None:
     pytester.makepyfile("import gc, pytest\n@pytest.mark.every_order\ndef test_it(): gc.collect()")
     result = pytester.runpytest_subprocess("-p", "no:cacheprovider", *options)
     result.assert_outcomes(passed=1)
-    result.stdout.fnmatch_lines([f"happysim: {proofs} proved*"])
+    result.stdout.fnmatch_lines([f"happysim: 1 {verdict}*"])
