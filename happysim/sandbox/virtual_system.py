@@ -191,7 +191,10 @@ def _calendar(system: VirtualSystem, caller: FrameType, no_time: None = None) ->
 def _utc_now(system: VirtualSystem, caller: FrameType) -> Any:
     if sys.version_info >= (3, 12):
         warnings.warn_explicit(
-            "datetime.datetime.utcnow() is deprecated; use datetime.datetime.now(datetime.UTC)",
+            # Filters match Python's text.
+            "datetime.datetime.utcnow() is deprecated and scheduled for removal in a future "
+            "version. Use timezone-aware objects to represent datetimes in UTC: "
+            "datetime.datetime.now(datetime.UTC).",
             DeprecationWarning,
             caller.f_code.co_filename,
             caller.f_lineno,

@@ -171,6 +171,16 @@ def runs(*statements):
         slow_case(
             "delete from wallet where id = (select id from wallet limit 1)", "rows without ORDER BY"
         ),
+        ("select id from wallet order by coins limit 1", "rows without ORDER BY"),
+        ("select id from wallet order by coins, id limit 1", None),
+        slow_case(
+            "select distinct on (coins) id from wallet order by coins", "rows without ORDER BY"
+        ),
+        slow_case("update wallet a set coins = b.id from wallet b", "rows without ORDER BY"),
+        slow_case("update wallet set coins = (select count(*) from wallet)", None),
+        slow_case("select id from wallet order by coins", "rows without ORDER BY"),
+        slow_case("select coins + id as total from wallet group by total order by total", None),
+        slow_case("select coins from wallet order by coins limit 1", None),
         slow_case("select coins from wallet", None),
         slow_case("insert into log (who) values ('a'), ('b') returning id", None),
         slow_case("select * from generate_series(1, 2)", None),

@@ -124,6 +124,7 @@ _SHIFT_MAX = 1 << 24
 _TOKEN_BYTES_MIN = 8
 # More than the frames between a draw of `SystemRandom` and our `entropy`.
 _FRAMES_OF_DRAW = 12
+_DIGITS = 10
 # The least number of slots in the table of a set.
 _SET_SLOTS_MIN = 8
 # Among the recorded draws of a call: its sets had the reverse order.
@@ -464,8 +465,10 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     def entropy(self, length: int) -> bytes:
         if length < _TOKEN_BYTES_MIN:
             if outcomes := _outcomes_of_secret_draw():
-                unused_bits = 8 * length - outcomes.bit_length()
-                return (self.below(outcomes) << unused_bits).to_bytes(length)
+                # The digits of a token together have too many outcomes, so each is a large draw.
+                scale = 1 if outcomes < _DIGITS else OUTCOMES_MAX
+                found = self.below(outcomes * scale) // scale
+                return (found << (8 * length - outcomes.bit_length())).to_bytes(length)
             return self.chosen.randbytes(length)
         self.tokens += 1
         drawn = self.below(1 << 8 * length, is_token=True).to_bytes(length, "little")

@@ -113,9 +113,10 @@ TRIED_LOCK = TABLE.sampled(
     "nothing came between the snapshot of a statement and its try of an advisory lock",
 )
 ROW_ORDER = TABLE.sampled(
-    "Several rows of a table, a `LIMIT` or an aggregate such as `array_agg`, without `ORDER BY`",
+    "Several rows of a table, a `LIMIT`, `UPDATE ... FROM` or an aggregate such as `array_agg`, "
+    "without `ORDER BY` on a unique key",
     "rows without ORDER BY",
-    "a query without ORDER BY may read several rows, and only one order of them was tried",
+    "a query without ORDER BY on a unique key may read several rows, in only one order here",
 )
 CACHED_SEQUENCE = TABLE.approximated(
     "Sequences with a `CACHE`",

@@ -193,3 +193,18 @@ COLLECTED_CYCLES = PYTHON.sampled(
     "finalizers in cycles",
     "errors of the finalizers that gc.collect() ran were not checked ({})",
 )
+SKIPPED_EMIT = PYTHON.sampled(
+    "Your `emit` of a stream handler that needs more than data and a text stream",
+    "emit was skipped",
+    "{}.emit() was not called, because it might write to a real file",
+)
+EMPTY_LOG = FILES.sampled(
+    "A log file beside code that lists folders, or calls `tell` or `fstat`",
+    "empty log files",
+    "log files got no records and did not rotate, which the code may see",
+)
+RENAME_BY_SOURCE = FILES.sampled(
+    "A rename between folders, if the source is synced first",
+    "renames saved by their source",
+    "a rename between folders counted as saved when its source was synced; sync the target first",
+)

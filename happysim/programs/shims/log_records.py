@@ -17,8 +17,10 @@ from tempfile import TemporaryFile
 from typing import Any
 
 from happysim.model.latency import NS_PER_S
+from happysim.programs.fidelity.system import EMPTY_LOG, SKIPPED_EMIT
 from happysim.programs.frames import is_in_logger, logged_stack
 from happysim.programs.shims.captures import TIMES_OF_RECORDS, add_listener
+from happysim.programs.shims.older_handlers import writes_only_to_stream
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import sandboxed
@@ -27,6 +29,10 @@ from happysim.sandbox.output import writes_out
 from happysim.sandbox.ownership import Owner, owner_of_file
 
 _NS_PER_MS = 10**6
+# These may show whether a log file has grown or rotated. `path_calls.py` rejects the usual ways.
+_INSPECTORS_OF_FILES = frozenset(
+    {"tell", "fstat", "listdir", "scandir", "iterdir", "glob", "rglob"}
+)
 
 
 def _log(sandbox: ProgramSandbox, real: Any, logger: Any, record: Any) -> None:
@@ -119,16 +125,27 @@ def _discard(sandbox: ProgramSandbox, handler: logging.Handler, record: logging.
     """Handle `record` for the effects of that, but do not write it."""
     config = sandbox.loop.config
     if isinstance(handler, logging.FileHandler):
-        path = sandboxed(None, os.path.realpath, handler.baseFilename)
-        config.notes.log_files.add(path)
-        if handler.stream is None:
-            config.notes.unopened_log_files.add(path)
+        _note_file(sandbox, handler)
     emitter = config.ownership.of_module(type(handler).emit.__module__)
-    if emitter is Owner.USER and isinstance(handler, logging.StreamHandler):
+    if emitter is not Owner.USER or not isinstance(handler, logging.StreamHandler):
+        _only_format(sandbox, handler, record)
+    elif sandboxed(None, writes_only_to_stream, handler, config.ownership):
         _emit_to_nowhere(sandbox, handler, record)
     else:
+        config.notes.gaps.add(SKIPPED_EMIT.note(type(handler).__name__))
         _only_format(sandbox, handler, record)
     sandbox.output.take(record)
+
+
+def _note_file(sandbox: ProgramSandbox, handler: logging.FileHandler) -> None:
+    """Record that the file of `handler` lacks a record, so that no result depends on that."""
+    notes = sandbox.loop.config.notes
+    path = sandboxed(None, os.path.realpath, handler.baseFilename)
+    notes.log_files.add(path)
+    if handler.stream is None:
+        notes.unopened_log_files.add(path)
+    if path != os.devnull and not _INSPECTORS_OF_FILES.isdisjoint(sandbox.loop.words):
+        notes.gaps.add(EMPTY_LOG.note())
 
 
 def _emit_to_nowhere(sandbox: ProgramSandbox, handler: Any, record: logging.LogRecord) -> None:

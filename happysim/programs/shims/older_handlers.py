@@ -10,18 +10,19 @@ import logging
 import sys
 from collections import deque
 from logging.handlers import MemoryHandler
-from types import FunctionType
+from queue import Queue
+from types import FunctionType, MethodType, SimpleNamespace
 from typing import Any
 
 from happysim.programs.heap.isolated_modules import is_isolated
-from happysim.sandbox.cpython import stored_attributes
+from happysim.sandbox.cpython import ATOMS, stored_attributes
 from happysim.sandbox.named_places import walk_of
 from happysim.sandbox.older_threads import older_threads
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.standard_settings import all_loggers
 
 _OF_ALL_HANDLERS = frozenset(vars(logging.NullHandler()))
-_DATA = (list, tuple, dict, set, deque, bytearray)
+_DATA = (list, tuple, dict, set, deque, bytearray, Queue, SimpleNamespace, FunctionType, MethodType)
 
 
 def storing_handlers() -> list[logging.Handler]:
@@ -46,6 +47,7 @@ class HandlerState:
         self.roots: list[Any] = []
         self.attributes: list[tuple[logging.Handler, str]] = []
         self._ownership = ownership
+        self._threads = older_threads(ownership)
         for handler in _installed_handlers():
             if self._is_users(type(handler)) and not self._has_own_thread(handler):
                 self._add(handler)
@@ -62,7 +64,7 @@ class HandlerState:
         for name in sorted(names - _OF_ALL_HANDLERS):
             self.attributes.append((handler, name))
             value = vars(handler).get(name)
-            if isinstance(value, _DATA) or self._is_users(type(value)):
+            if _is_data(value, self._ownership):
                 self.roots.append(value)
 
     def _is_users(self, kind: type) -> bool:
@@ -70,13 +72,33 @@ class HandlerState:
 
     def _has_own_thread(self, handler: logging.Handler) -> bool:
         """Return whether an older thread takes the records of `handler`, as to send them away."""
-        threads = older_threads(self._ownership)
-        if not threads:
+        if not self._threads:
             return False
         kind: type = type(handler)
         named = [look() for look in walk_of(kind, self._ownership).places.values()]
         shared = {id(value) for value in (handler, *vars(handler).values(), *named)}
-        return any(not shared.isdisjoint(thread.footprint.held) for thread in threads)
+        return any(not shared.isdisjoint(thread.footprint.held) for thread in self._threads)
+
+
+def writes_only_to_stream(handler: logging.StreamHandler[Any], ownership: Ownership) -> bool:
+    """Return whether the user's `handler` needs only a text `stream`, and holds only data."""
+    kind: type = type(handler)
+    base = next(base for base in kind.__mro__ if base.__module__.startswith("logging"))
+    if base not in (logging.StreamHandler, logging.FileHandler):
+        return False
+    if not {"open", "_open"}.isdisjoint(walk_of(kind, ownership).users_names):
+        return False
+    own = {name: value for name, value in vars(handler).items() if name not in _OF_ALL_HANDLERS}
+    own.pop("_builtin_open", None)
+    stream = own.pop("stream", False)
+    opens_text = stream is None and "b" not in own.get("mode", "b")
+    if not (opens_text or isinstance(stream, io.TextIOBase)):
+        return False
+    return all(type(value) in ATOMS or _is_data(value, ownership) for value in own.values())
+
+
+def _is_data(value: object, ownership: Ownership) -> bool:
+    return isinstance(value, _DATA) or ownership.of_module(type(value).__module__) is Owner.USER
 
 
 def _installed_handlers() -> list[logging.Handler]:

@@ -244,7 +244,8 @@ def _retrieve(sandbox: ProgramSandbox, real: Any, future: Any, *args: Any, **kwa
 def _collect(sandbox: ProgramSandbox, /, *args: Any, **kwargs: Any) -> int:
     """Emulate `gc.collect`. It drops the errors of finalizers, which may be of other runs."""
     config = sandbox.loop.config
-    if config.is_test and any(action == "error" for action, *_ in warnings.filters):
+    errors = {category for action, _, category, *_ in warnings.filters if action == "error"}
+    if config.is_test and errors - {DeprecationWarning}:
         config.notes.gaps.add(COLLECTED_CYCLES.note(place(own_caller(config.ownership))))
     return sandbox.loop.collect(*args, **kwargs)
 
@@ -263,8 +264,6 @@ def _get_loop(sandbox: ProgramSandbox, real: Any, policy: Any) -> Any:
         return me.event_loop
     if me is not None and (me.number or me.has_set_loop):
         raise RuntimeError(f"There is no current event loop in thread {me.face.name!r}.")
-    if sys.version_info >= (3, 14) and loop.config.is_plain:
-        real(policy)  # It raises unless a loop was set before the run.
     loop.is_lent = loop.config.is_plain
     return loop
 

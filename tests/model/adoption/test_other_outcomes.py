@@ -31,6 +31,7 @@ CHOICES = {
     "uuid": lambda member: uuid.uuid4().hex,
     "token": lambda member: secrets.token_hex(8),
     "secret choice": lambda member: secrets.choice("ab"),
+    "secret digits": lambda member: len([secrets.choice("0123456789") for _ in range(8)]),
     "secret number": lambda member: secrets.randbelow(1000) < 999,
     "first": lambda member: next(iter(member.names)),
     "first frozen": lambda member: next(iter(member.frozen)),
@@ -142,6 +143,7 @@ def test_another_outcome_is_found_and_its_trace_replays(how, pytestconfig):
     [
         ("timeout", agree.function),
         ("twice", agree.function),
+        ("secret digits", agree.function),
         ("first built", agree.function),
         ("popped built", agree.function),
         ("keys built", agree.function),

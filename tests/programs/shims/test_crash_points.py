@@ -42,9 +42,7 @@ def save(name, text, syncs_folder=False):
         os.fsync(file.fileno())
     Path("vault/new").replace(f"vault/{name}")
     if syncs_folder:
-        folder = os.open("vault", os.O_RDONLY)
-        os.fsync(folder)
-        os.close(folder)
+        sync_folder("vault")
 
 
 def load(name, default=""):
@@ -201,6 +199,29 @@ def test_a_simulated_crash_keeps_the_order_of_packets_and_syncs(answers_first):
     assert verdict.broken is answers_first
     if answers_first:
         assert run_of(verdict).wrong
+
+
+def sync_folder(path):
+    folder = os.open(path, os.O_RDONLY)
+    os.fsync(folder)
+    os.close(folder)
+
+
+async def moves(synced):
+    if Path("vault/out").exists():
+        return
+    Path("vault/out").mkdir(parents=True)
+    save("letter", "1", syncs_folder=True)
+    Path("vault/letter").rename("vault/out/letter")
+    for folder in synced:
+        sync_folder(folder)
+
+
+@pytest.mark.parametrize("synced", [("vault",), ("vault/out",), ("vault/out", "vault")])
+def test_a_move_that_only_its_source_has_saved_makes_a_sample(synced):
+    verdict = verdict_on(moves, synced, unsynced_loss=True)
+    assert not verdict.broken
+    assert ("sync the target first" in str(verdict)) is (synced == ("vault",))
 
 
 async def renames_often(syncs_folder):

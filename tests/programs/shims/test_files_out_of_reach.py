@@ -63,3 +63,20 @@ def test_a_program_cannot_tell_from_the_status_of_its_log_file_that_it_is_empty(
 
     with pytest.raises(HappysimError, match=r"audit\.log, which lacks its log records"):
         checked(does_not_exist if delay else has_no_size)
+
+
+def test_a_program_that_may_list_its_log_files_has_no_proof(tmp_path):
+    def main():
+        audit(tmp_path / "audit.log", delay=True)
+        assert not list(tmp_path.iterdir())
+
+    assert "log files got no records" in checked(main).reason
+
+
+def test_a_program_may_ask_whether_its_log_file_exists(tmp_path):
+    def main():
+        audit(tmp_path / "audit.log")
+        assert (tmp_path / "audit.log").is_file()
+        assert tmp_path.stat().st_size >= 0
+
+    assert checked(main).holds

@@ -1,6 +1,7 @@
 """A log call runs its filters and formats its message, although a search discards the line."""
 
 import asyncio
+import csv
 import logging
 import os
 import random
@@ -289,6 +290,25 @@ def test_the_users_emit_of_a_file_handler_runs_with_its_own_counter(limit, reque
     assert verdict.holds if limit == 2 else verdict.broken
     assert handler.count == 0
     assert (tmp_path / "errors.log").read_text() == ""
+
+
+class WritesRows(logging.FileHandler):
+    def __init__(self, path):
+        super().__init__(path)
+        self.writer = csv.writer(self.stream)
+
+    def emit(self, record):
+        self.writer.writerow([record.msg])
+        self.flush()
+
+
+def test_an_emit_that_may_write_past_its_stream_is_skipped_in_a_sample(request, tmp_path):
+    handler = WritesRows(tmp_path / "errors.csv")
+    log.addHandler(handler)
+    request.addfinalizer(handler.close)
+    request.addfinalizer(lambda: log.removeHandler(handler))
+    assert "WritesRows.emit() was not called" in verdict_on(program("main", logs_two_errors)).reason
+    assert (tmp_path / "errors.csv").read_text() == ""
 
 
 class Tally:

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import sys
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator
 from dataclasses import dataclass, field, replace
@@ -28,7 +29,13 @@ from _pytest.fixtures import call_fixture_func
 from happysim.content.overriding import overriding
 from happysim.front.plugin.every_order import event_loops
 from happysim.front.plugin.every_order.captured_output import capture_bytes, capture_text
-from happysim.front.plugin.every_order.inside_runs import Call, Subtests, log_phases, mentions
+from happysim.front.plugin.every_order.inside_runs import (
+    Call,
+    Subtests,
+    has_current_loop,
+    log_phases,
+    mentions,
+)
 from happysim.front.plugin.keys import DECLARED, MARK
 from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.annotations import signature
@@ -134,6 +141,15 @@ def defer(definition: Any, placeholder: SetUpInEachRun, config: pytest.Config) -
     """Make `placeholder` the cached value of the fixture `definition`, until it is evicted."""
     definition.cached_result = placeholder, *definition.cached_result[1:]
     config.stash.setdefault(_DEFERRED, {})[definition] = None
+
+
+def lacks_loop(item: pytest.Function) -> bool:
+    """Return whether plain pytest would have no event loop for the sync fixtures of `item`."""
+    if sys.version_info < (3, 14) or has_current_loop():
+        return False
+    deferred = item.config.stash.get(_DEFERRED, {})
+    active = (definition for definition in deferred if definition.cached_result)
+    return not any(is_async(declared_function(definition)) for definition in active)
 
 
 def cannot_be_shared(value: Any, threads: set[threading.Thread]) -> bool:

@@ -43,6 +43,7 @@ Call = tuple[str, partial[Any], tuple[tuple[str, int], ...], bool]
 _TURNS_OF_ANYIO, _TURNS = 4, 2
 # These end a test without a failure, so its fixtures are still torn down.
 _SKIPS = (pytest.skip.Exception, pytest.xfail.Exception, unittest.SkipTest)
+_NEED_LOOP = ("get_event_loop", "Future", "ensure_future")
 _NO_CLOCK = SimpleNamespace(perf_counter=float)
 # How many runs of this process have reached the end of their test. It is not part of any state.
 ENDED = SimpleNamespace(runs=0)
@@ -71,18 +72,29 @@ class FixtureNeeded(ProgramError):
         self.name = name
 
 
-def main_of(calls: list[Call], is_anyio: bool) -> Callable[[], Any]:
+def main_of(calls: list[Call], is_anyio: bool, lacks_loop: bool) -> Callable[[], Any]:
     """Return the main function of a run, which makes `calls`: the fixtures, then the test.
 
-    `is_anyio` says that anyio's pytest plugin would run the test.
+    `is_anyio` says that anyio's pytest plugin would run the test. If it `lacks_loop`, plain pytest
+    would have no current event loop outside of an async test.
     """
     *fixtures, test = (function.func for _, function, *_ in calls)
     runs_loop = any(
         mentions(each, "run_until_complete", "run_forever", "new_event_loop") for each in fixtures
     )
-    if inspect.iscoroutinefunction(test) and (is_anyio or not runs_loop):
+    misses_loop = lacks_loop and any(mentions(each, *_NEED_LOOP) for each in fixtures)
+    if inspect.iscoroutinefunction(test) and (is_anyio or not runs_loop) and not misses_loop:
         return partial(_in_one_task, is_anyio, *calls)
-    return partial(_on_a_thread, *calls)
+    return partial(_on_a_thread, lacks_loop, *calls)
+
+
+def has_current_loop() -> bool:
+    """Return whether `asyncio.get_event_loop` succeeds. Before Python 3.14, it may make a loop."""
+    try:
+        asyncio.get_event_loop()
+    except RuntimeError:
+        return False
+    return True
 
 
 def mentions(function: Any, *names: str) -> bool:
@@ -128,17 +140,22 @@ def _keep_error(errors: list[BaseException], loop: Any, context: dict[str, Any])
         loop.default_exception_handler(context)
 
 
-def _on_a_thread(*calls: Call) -> None:
+def _on_a_thread(lacks_loop: bool, *calls: Call) -> None:
+    if lacks_loop:
+        asyncio.set_event_loop(None)
     steps, context = _steps(calls), None
     try:
         step = next(steps)
         while step is not None:
+            is_loop_of_step = lacks_loop and not has_current_loop()
             loop, context = loop_for_plugin(), copy_context()
             try:
                 result = loop.run_until_complete(loop.create_task(_awaited(step), context=context))
             except _SKIPS as skip:
                 step = steps.throw(skip)
                 continue
+            if is_loop_of_step:
+                asyncio.set_event_loop(None)
             for variable, value in context.items():
                 variable.set(value)
             step = steps.send(result)

@@ -72,6 +72,11 @@ class Effects:
         self._has_no_times = False
 
     @property
+    def sets_loop(self) -> bool:
+        """True if the run has left an open event loop as the current one."""
+        return self._instance.loop.current_loop in self._instance.loop.open_loops
+
+    @property
     def leaks_loop(self) -> bool:
         """True if the run has left an event loop open that nothing can refer to any more."""
         loop = self._instance.loop

@@ -6,6 +6,7 @@ If its effects cannot be kept, it shows whether a real run is likely to be harml
 
 from __future__ import annotations
 
+import asyncio
 import math
 import random  # noqa: TID251 - a fixture or an earlier test may have seeded it
 from collections.abc import Callable, Iterator
@@ -85,12 +86,15 @@ class LastRun:
         files = folder and first_disk(folder)
         with self._ended(self._observe) as effects:
             leaks_loop = effects.leaks_loop
+            sets_loop = effects.sets_loop
             # A real process may write there, and the run's copy would undo that.
             is_folder_same = not folder or first_disk(folder) == files
             if is_folder_same and not self._left.loses_locals:
                 if effects.may_be_far_ahead:
                     self._compare_with_later_run(effects)
                 self._left.is_kept = effects.keep(factory and factory._basetemp)
+        if sets_loop:  # Later tests may rely on that.
+            asyncio.set_event_loop(asyncio.new_event_loop())
         if leaks_loop:
             warn_of_unclosed_loop(self._item.config)
 

@@ -23,6 +23,7 @@ from happysim.front.plugin.every_order.async_fixtures import (
     checks_in_teardown,
     declared_function,
     given_value,
+    lacks_loop,
     move_outside,
     wider_fixtures,
 )
@@ -346,7 +347,7 @@ def _call(
     while True:
         fixtures = [*asked, *item.funcargs.values()]
         calls = calls_of(function, given, fixtures)
-        main = main_of(calls, is_anyio="anyio_backend" in item.funcargs)
+        main = main_of(calls, "anyio_backend" in item.funcargs, lacks_loop(item))
         main.__module__ = item.module.__name__  # Makes an installed test's package the user's.
         try:
             with ExitStack() as ends:

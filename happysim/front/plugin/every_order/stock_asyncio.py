@@ -88,6 +88,7 @@ def _run(main: Callable[[], Any], folder: Path | None) -> bool:
         if inspect.iscoroutinefunction(main):
             asyncio.run(main())
         else:
+            asyncio.set_event_loop(asyncio.new_event_loop())
             main()
     is_unretrieved = any(each._log_traceback for each in tasks)
     return ENDED.runs > ended and ON_STOCK.loop.failure is None and not is_unretrieved

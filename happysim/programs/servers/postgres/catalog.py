@@ -17,7 +17,7 @@ from happysim.programs.fidelity.postgres import CACHED_SEQUENCE, CONNECTIONS
 from happysim.programs.server_engine import ServerError
 from happysim.programs.servers.postgres.backend import Backend, QueryError
 from happysim.programs.servers.postgres.fidelity import Features, features_of
-from happysim.programs.servers.postgres.row_order import has_one_result
+from happysim.programs.servers.postgres.row_order import has_one_result, orders_by_key
 from happysim.programs.servers.postgres.sql_text import CLOCK, WORD, WRITES, literal
 from happysim.programs.servers.postgres.values import decoded
 
@@ -160,12 +160,19 @@ class Catalog:
     def may_read_several_rows(self, text: str) -> bool:
         """Return whether the result of the SQL `text` may depend on which rows a scan has first."""
         if text not in self._has_open_order:
-            words = set(WORD.findall(text.lower()))
-            titles = (table.title.lower() for table in self._tables)
-            named = [title for title in titles if words.issuperset(WORD.findall(title))]
+            named = self._tables_in(text)
             keys = self._keys[named[0]] if len(named) == 1 else []
             self._has_open_order[text] = bool(named) and not has_one_result(text, keys)
         return self._has_open_order[text]
+
+    def may_have_ties(self, text: str) -> bool:
+        """Return whether the `ORDER BY` of the SQL `text` lacks a unique key of a table."""
+        return not all(orders_by_key(text, self._keys[title]) for title in self._tables_in(text))
+
+    def _tables_in(self, text: str) -> list[str]:
+        words = set(WORD.findall(text.lower()))
+        titles = (table.title.lower() for table in self._tables)
+        return [title for title in titles if words.issuperset(WORD.findall(title))]
 
     def prepare(self, control: Backend) -> None:
         """Prepare the statements that read all rows and checksums, on our own backend `control`."""

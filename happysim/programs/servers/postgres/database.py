@@ -246,8 +246,9 @@ class Database:
 
     def _traits_of(self, sql: str, values: str, definitions: str) -> Traits:
         traits = traits_of(sql, values, definitions)
-        if traits.lacks_order and not self.catalog.may_read_several_rows(f"{sql};{definitions}"):
-            return traits._replace(lacks_order=False)
+        text = f"{sql};{definitions}"
+        if traits.lacks_order or (traits.is_sorted and self.catalog.may_have_ties(text)):
+            return traits._replace(lacks_order=self.catalog.may_read_several_rows(text))
         return traits
 
     def _offer_late_commit(

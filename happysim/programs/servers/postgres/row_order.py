@@ -1,4 +1,4 @@
-"""Infers from the words of a query without ORDER BY whether the order of a scan decides its result.
+"""Infers from the words of a query whether the order of a scan decides its result.
 
 A false match only turns a proof into a sample.
 """
@@ -6,7 +6,7 @@ A false match only turns a proof into a sample.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 
 from happysim.programs.net import postgres_wire as wire
 
@@ -14,6 +14,13 @@ from happysim.programs.net import postgres_wire as wire
 _FOLLOWS_SCAN = re.compile(
     r"\b(limit|offset|fetch\s+(first|next)|distinct\s+on)\b|\b(\w+_agg|xmlagg|over)\s*\("
 )
+# If several rows of the other table match, it uses any one of them.
+_JOINED_UPDATE = re.compile(r"\bupdate\b[^;]*\bset\b[^;]*(?<!distinct )\bfrom\b")
+_ORDER_BY = re.compile(r"\border by\b(.*?)(?=\b(?:limit|offset|fetch|for)\b|;|$)")
+_GROUP_BY = re.compile(r"\bgroup by\b(.*?)\b(?:having|order by)\b")
+_RESULT = re.compile(r"^select (?:distinct )?(.*?) from\b")
+_COLUMN = re.compile(r"\w+|\*")
+_INNERMOST = re.compile(r"\(([^()]*)\)")
 _LITERAL = re.compile(r"'[^']*'")
 _QUERY = re.compile(r"\b(select|delete|(?<!for )(?<!key )update)\b")
 _WIDENS = re.compile(r"\b(or|not|case|join|using|group)\b")
@@ -27,7 +34,28 @@ _EXISTS = re.compile(r"\s*select\s+exists\s*\(\s*select\b")
 
 def follows_scan(sql: str) -> bool:
     """Return whether `sql` has a clause or a function whose result follows the order of rows."""
-    return bool(_FOLLOWS_SCAN.search(_code(sql)))
+    code = _code(sql)
+    return bool(_FOLLOWS_SCAN.search(code)) or any(map(_JOINED_UPDATE.search, _levels(code)))
+
+
+def orders_by_key(sql: str, keys: Iterable[Collection[str]]) -> bool:
+    """Return whether the `ORDER BY` of `sql` leaves no ties between different rows.
+
+    It must name all columns of one of the unique `keys`, of the result, or of the `GROUP BY`.
+    """
+    levels = list(_levels(_code(sql)))
+    clauses = [match[1] for level in levels for match in _ORDER_BY.finditer(level)]
+    ordered = set(_COLUMN.findall(" ".join(clauses)))
+    lists = (found for pattern in (_RESULT, _GROUP_BY) for found in pattern.findall(levels[-1]))
+    return any(key and ordered.issuperset(key) for key in (*keys, *map(_COLUMN.findall, lists)))
+
+
+def _levels(code: str) -> Iterator[str]:
+    """Yield the text in each pair of parentheses, and then the rest, all without inner pairs."""
+    while inner := _INNERMOST.findall(code):
+        yield from inner
+        code = _INNERMOST.sub(" ", code)
+    yield code
 
 
 def has_one_result(sql: str, keys: Iterable[Collection[str]]) -> bool:

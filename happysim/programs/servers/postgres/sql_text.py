@@ -93,7 +93,9 @@ class Traits(NamedTuple):
     is_unordered: bool
     # Whether SQL leaves the order of its rows open, if they come from a table.
     lacks_order: bool
-    # Whether it then takes only some of those rows, or combines them in their order.
+    # Whether it has an `ORDER BY`.
+    is_sorted: bool
+    # Whether it takes only some of its rows, or combines them in their order.
     follows_scan: bool
     isolation: Isolation
     custom_settings: frozenset[str]
@@ -130,6 +132,7 @@ def traits_of(sql: str, values: str, definitions: str) -> Traits:
         is_read=not definitions and _is_read(sql),
         is_unordered=bool(_SYSTEM_TABLE.search(code)) and not _ORDERED.search(code),
         lacks_order=not (_INSERT.match(code) or _ORDERED.search(f"{code};{definitions}")),
+        is_sorted=bool(_ORDERED.search(f"{code};{definitions}")),
         follows_scan=follows_scan(f"{sql};{definitions}"),
         isolation=isolation_in(lower),
         custom_settings=frozenset(each.replace('"', "").lower() for each in names),

@@ -17,7 +17,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from happysim.programs.frames import is_aside
+from happysim.programs.frames import callers, is_aside
 from happysim.programs.shims.files.overlay import (
     HAS_OVERLAY,
     NotEmulated,
@@ -28,7 +28,8 @@ from happysim.programs.shims.files.overlay import (
 from happysim.programs.shims.files.virtual_disk import IsReal, Node, OpenFile, VirtualDisk
 
 _O_TMPFILE = getattr(os, "O_TMPFILE", -1)
-_READERS_OF_SIZE = frozenset({"st_size", "getsize"})
+_READERS_OF_SIZE = frozenset({"st_size", "ST_SIZE", "getsize"})
+_TESTS_OF_KIND = frozenset({"exists", "lexists", "isfile", "isdir", "is_file", "is_dir"})
 _CHANGES = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
 _Fd = int | None
 
@@ -131,7 +132,8 @@ def _stat(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None, follow_symlinks: 
     found = disk.reach(path, dir_fd, follow_symlinks)
     notes = disk.loop.config.notes
     if found in notes.log_files and not is_aside():
-        may_read_size = not _READERS_OF_SIZE.isdisjoint(disk.loop.words)
+        is_test = any(frame.f_code.co_name in _TESTS_OF_KIND for frame in callers())
+        may_read_size = not (is_test or _READERS_OF_SIZE.isdisjoint(disk.loop.words))
         if may_read_size or found in notes.unopened_log_files:
             raise _lacks_records(found)
     return disk.status(found)

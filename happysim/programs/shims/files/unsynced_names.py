@@ -27,11 +27,13 @@ class _Change(NamedTuple):
     """One operation: the listing before it, and the folders that it changes, with their names.
 
     `replaced` has the earlier inode of each entry that it changes, or None if that is new.
+    `targets` are the folders in which it gives a name to an inode.
     """
 
     before: Listing
     folders: dict[Node, str]
     replaced: dict[_Entry, Node | None]
+    targets: set[Node | None]
 
     def shares_folder(self, others: list[_Change]) -> bool:
         return any(folder in other.folders for other in others for folder in self.folders)
@@ -48,7 +50,7 @@ class UnsyncedNames:
 
     def before(self, listing: Listing, folder: Node) -> None:
         """Note that an operation is about to change a name of `listing` in `folder`."""
-        self._under_way = self._under_way or _Change(listing, {}, {})
+        self._under_way = self._under_way or _Change(listing, {}, {}, set())
         names = (file.name for file, node in listing if node is folder)
         self._under_way.folders[folder] = next(names, ".")
 
@@ -62,6 +64,8 @@ class UnsyncedNames:
             nodes = old.get(entry), new.get(entry)
             if nodes[0] is not nodes[1] and any(node and not node.is_database for node in nodes):
                 change.replaced[entry] = nodes[0]
+                if nodes[1] is not None:
+                    change.targets.add(entry[0])
         if not change.replaced:
             return False
         self._changes.append(change)
@@ -69,6 +73,14 @@ class UnsyncedNames:
             del self._changes[0]
             self.has_dropped = True
         return True
+
+    def has_moved_out_of(self, folder: Node) -> bool:
+        """Return whether an unsaved rename leads from `folder` to another.
+
+        A sync of `folder` saves all of it here, but a real disk may still lose the new name.
+        """
+        moves = (change for change in self._changes if len(change.folders) > 1)
+        return any(folder in move.folders and folder not in move.targets for move in moves)
 
     def sync(self, folder: Node) -> bool:
         """Save the changes in `folder`, and those before them in any log. Return if it had any."""

@@ -476,8 +476,11 @@ class VirtualDisk:
         self.after_change()  # A write may sync itself.
         if self.crash_points is not None:
             self.crash_points.before("a sync", self.image())
-        if self._unsynced_names is not None and self._unsynced_names.sync(node):
-            self._scanned = None
+        if self._unsynced_names is not None:
+            if self._unsynced_names.has_moved_out_of(node):
+                self.loop.config.notes.gaps.add(rows.RENAME_BY_SOURCE.note())
+            if self._unsynced_names.sync(node):
+                self._scanned = None
         if node.unsynced_modes:
             node.unsynced_modes = []
             self._scanned = None

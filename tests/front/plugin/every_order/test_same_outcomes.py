@@ -181,11 +181,34 @@ if sys.version_info >= (3, 12):
         datetime.datetime.utcnow()
 
     def test_passed_that_warning_is_expected():
-        with pytest.warns(DeprecationWarning, match="utcnow"):
+        with pytest.warns(DeprecationWarning, match="utcnow.. is deprecated and scheduled"):
             datetime.datetime.utcnow()
 
 if sys.version_info >= (3, 14):
     def test_failed_no_loop_was_set():
+        asyncio.get_event_loop().run_until_complete(asyncio.sleep(0))
+
+    @pytest.fixture
+    def future():
+        made = asyncio.Future()
+        yield made
+        made.cancel()
+
+    async def test_failed_a_sync_fixture_has_no_loop(future):
+        pass
+
+class TestWithLoop:
+    @classmethod
+    def setup_class(cls):
+        cls.loop = asyncio.new_event_loop()
+        asyncio.set_event_loop(cls.loop)
+
+    @classmethod
+    def teardown_class(cls):
+        asyncio.set_event_loop(None)
+        cls.loop.close()
+
+    def test_passed_a_loop_was_set_before(self):
         asyncio.get_event_loop().run_until_complete(asyncio.sleep(0))
 """
 
