@@ -8,6 +8,7 @@ from __future__ import annotations
 import dataclasses
 import importlib
 import logging
+import signal
 import warnings
 from collections.abc import Callable, Set
 from functools import partial
@@ -27,7 +28,7 @@ _IN_C = (
     ("sys", "getswitchinterval", "setswitchinterval"),
 )
 # By module, the functions for the settings in C that have no plain getter and setter. If a setter's
-# name is a common word, such as `signal` or `disable`, the getter stands for it.
+# name is a common word, such as `signal` or `disable`, its getter or arguments stand for it.
 _UNREADABLE = {
     "codecs": ("register_error",),
     "csv": ("register_dialect", "unregister_dialect"),
@@ -35,7 +36,7 @@ _UNREADABLE = {
     "locale": ("setlocale",),
     "os": ("umask",),
     "posix": ("umask",),
-    "signal": ("getsignal",),
+    "signal": ("getsignal", *signal.Signals.__members__),
 }
 # The level, `disabled` and `propagate` of a new logger.
 _OF_NEW_LOGGER = logging.NOTSET, False, True
@@ -80,7 +81,7 @@ def unreadable_settings_changed_by(names: Set[str]) -> set[Place]:
 
 
 def _place_in_c(module: str, function: str) -> Place:
-    return Place(module, function, f"the setting of `{module}.{function}`")
+    return Place(module, function, f"the setting behind `{module}.{function}`")
 
 
 def _get(getter: Callable[[], object]) -> list[Any]:
