@@ -124,6 +124,7 @@ _SHIFT_MAX = 1 << 24
 _TOKEN_BYTES_MIN = 8
 # More than the frames between a draw of `SystemRandom` and our `entropy`.
 _FRAMES_OF_DRAW = 12
+# One with this many outcomes, or more, may be one of the many characters of a token.
 _DIGITS = 10
 # The least number of slots in the table of a set.
 _SET_SLOTS_MIN = 8

@@ -83,8 +83,10 @@ class HandlerState:
 def writes_only_to_stream(handler: logging.StreamHandler[Any], ownership: Ownership) -> bool:
     """Return whether the user's `handler` needs only a text `stream`, and holds only data."""
     kind: type = type(handler)
-    base = next(base for base in kind.__mro__ if base.__module__.startswith("logging"))
-    if base not in (logging.StreamHandler, logging.FileHandler):
+    bases = (
+        base for base in kind.__mro__ if ownership.of_module(base.__module__) is not Owner.USER
+    )
+    if next(bases) not in (logging.StreamHandler, logging.FileHandler):
         return False
     if not {"open", "_open"}.isdisjoint(walk_of(kind, ownership).users_names):
         return False

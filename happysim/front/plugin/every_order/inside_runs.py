@@ -43,6 +43,7 @@ Call = tuple[str, partial[Any], tuple[tuple[str, int], ...], bool]
 _TURNS_OF_ANYIO, _TURNS = 4, 2
 # These end a test without a failure, so its fixtures are still torn down.
 _SKIPS = (pytest.skip.Exception, pytest.xfail.Exception, unittest.SkipTest)
+# Outside a running loop, these use the current one.
 _NEED_LOOP = ("get_event_loop", "Future", "ensure_future")
 _NO_CLOCK = SimpleNamespace(perf_counter=float)
 # How many runs of this process have reached the end of their test. It is not part of any state.

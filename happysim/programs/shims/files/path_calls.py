@@ -132,8 +132,8 @@ def _stat(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None, follow_symlinks: 
     found = disk.reach(path, dir_fd, follow_symlinks)
     notes = disk.loop.config.notes
     if found in notes.log_files and not is_aside():
-        is_test = any(frame.f_code.co_name in _TESTS_OF_KIND for frame in callers())
-        may_read_size = not (is_test or _READERS_OF_SIZE.isdisjoint(disk.loop.words))
+        asks_kind = any(frame.f_code.co_name in _TESTS_OF_KIND for frame in callers())
+        may_read_size = not (asks_kind or _READERS_OF_SIZE.isdisjoint(disk.loop.words))
         if may_read_size or found in notes.unopened_log_files:
             raise _lacks_records(found)
     return disk.status(found)
