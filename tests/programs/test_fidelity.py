@@ -19,6 +19,7 @@ from happysim.programs.fidelity.behavior import Status
 from happysim.programs.net import approximations
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.postgres.fidelity import features_of
+from happysim.programs.servers.postgres.row_order import orders_by_key
 from happysim.programs.shims.files import virtual_disk as files
 from tests.support.approximations import approximations_in, searched
 from tests.support.postgres import URL, WALLETS, needs_postgres
@@ -430,3 +431,12 @@ def test_the_verdict_has_the_approximation_in_its_text():
     verdict = check(no_deadlock(lambda: World.of(program("ann", binds_again, False, False))))
     assert approximations_in(verdict) == {"no TIME_WAIT"}
     assert "TIME_WAIT" in str(verdict)
+
+
+@pytest.mark.parametrize(
+    ("condition", "expected"),
+    [("tenant = $1", True), ("tenant = 1 or tenant = 2", False), ("tenant > 1", False)],
+)
+def test_a_fixed_column_completes_the_key_of_an_order(condition, expected):
+    sql = f"select * from event where {condition} order by serial limit 1"
+    assert orders_by_key(sql, [("tenant", "serial")]) is expected

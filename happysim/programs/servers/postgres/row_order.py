@@ -41,11 +41,15 @@ def follows_scan(sql: str) -> bool:
 def orders_by_key(sql: str, keys: Iterable[Collection[str]]) -> bool:
     """Return whether the `ORDER BY` of `sql` leaves no ties between different rows.
 
-    It must name all columns of one of the unique `keys`, of the result, or of the `GROUP BY`.
+    It must name all columns of one of the unique `keys`, of the result, or of the `GROUP BY`,
+    except those that `WHERE` fixes.
     """
-    levels = list(_levels(_code(sql)))
+    code = _code(sql)
+    levels = list(_levels(code))
     clauses = [match[1] for level in levels for match in _ORDER_BY.finditer(level)]
     ordered = set(_COLUMN.findall(" ".join(clauses)))
+    if len(_QUERY.findall(code)) == 1 and not _WIDENS.search(code):
+        ordered |= _fixed_columns(code)
     lists = (found for pattern in (_RESULT, _GROUP_BY) for found in pattern.findall(levels[-1]))
     return any(key and ordered.issuperset(key) for key in (*keys, *map(_COLUMN.findall, lists)))
 
@@ -65,9 +69,12 @@ def has_one_result(sql: str, keys: Iterable[Collection[str]]) -> bool:
         return False
     if _EXISTS.match(code) or (_ONE_VALUE.match(code) and not re.search(r"\bgroup\b", code)):
         return True
-    condition = code.partition(" where ")[2]
-    fixed = set(re.findall(r"(\w+) ?= ?[$'\d]", condition))
-    return not _WIDENS.search(code) and any(map(fixed.issuperset, keys))
+    return not _WIDENS.search(code) and any(map(_fixed_columns(code).issuperset, keys))
+
+
+def _fixed_columns(code: str) -> set[str]:
+    """Return the columns that the `WHERE` of `code` compares with a constant."""
+    return set(re.findall(r"(\w+) ?= ?[$'\d]", code.partition(" where ")[2]))
 
 
 def has_found_row(messages: list[wire.Message]) -> bool:
