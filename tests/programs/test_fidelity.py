@@ -179,7 +179,7 @@ def runs(*statements):
         ),
         slow_case("update wallet a set coins = b.id from wallet b", "rows without ORDER BY"),
         slow_case("update wallet set coins = (select count(*) from wallet)", None),
-        slow_case("select id from wallet order by coins", "rows without ORDER BY"),
+        slow_case("select id from wallet order by wallet.coins", "rows without ORDER BY"),
         slow_case("select coins + id as total from wallet group by total order by total", None),
         slow_case("select coins from wallet order by coins limit 1", None),
         slow_case("select coins from wallet", None),

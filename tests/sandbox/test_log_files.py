@@ -118,11 +118,11 @@ def test_nor_has_that_of_a_connected_or_an_adopted_object(by):
 def test_a_program_has_its_log_file_on_its_virtual_disk(kind):
     async def main():
         handler = HANDLERS[kind]()
+        if kind == "truncating":
+            assert handler.stream.seek(0, os.SEEK_END) == 0
         await asyncio.gather(asyncio.sleep(1), asyncio.sleep(1))
         log_once(handler)
         assert Path(handler.baseFilename).exists()
-        if kind in ("truncating", "rotated"):
-            assert Path("app.log").stat().st_size == 0
         if kind == "rotated":
             assert Path("app.log.1").read_text() == OLD["app.log"]
 

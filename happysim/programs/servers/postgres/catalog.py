@@ -167,7 +167,9 @@ class Catalog:
 
     def may_have_ties(self, text: str) -> bool:
         """Return whether the `ORDER BY` of the SQL `text` lacks a unique key of a table."""
-        return not all(orders_by_key(text, self._keys[title]) for title in self._tables_in(text))
+        # The name of a table stands for its whole row.
+        keys = ([*self._keys[title], [title]] for title in self._tables_in(text))
+        return not all(orders_by_key(text, of_table) for of_table in keys)
 
     def _tables_in(self, text: str) -> list[str]:
         words = set(WORD.findall(text.lower()))

@@ -19,6 +19,7 @@ _JOINED_UPDATE = re.compile(r"\bupdate\b[^;]*\bset\b[^;]*(?<!distinct )\bfrom\b"
 _ORDER_BY = re.compile(r"\border by\b(.*?)(?=\b(?:limit|offset|fetch|for)\b|;|$)")
 _GROUP_BY = re.compile(r"\bgroup by\b(.*?)\b(?:having|order by)\b")
 _RESULT = re.compile(r"^select (?:distinct )?(.*?) from\b")
+_QUALIFIER = re.compile(r"\w+\.")
 _COLUMN = re.compile(r"\w+|\*")
 _INNERMOST = re.compile(r"\(([^()]*)\)")
 _LITERAL = re.compile(r"'[^']*'")
@@ -47,10 +48,11 @@ def orders_by_key(sql: str, keys: Iterable[Collection[str]]) -> bool:
     code = _code(sql)
     levels = list(_levels(code))
     clauses = [match[1] for level in levels for match in _ORDER_BY.finditer(level)]
-    ordered = set(_COLUMN.findall(" ".join(clauses)))
+    ordered = set(_COLUMN.findall(_QUALIFIER.sub("", " ".join(clauses))))
     if len(_QUERY.findall(code)) == 1 and not _WIDENS.search(code):
         ordered |= _fixed_columns(code)
-    lists = (found for pattern in (_RESULT, _GROUP_BY) for found in pattern.findall(levels[-1]))
+    outermost = _QUALIFIER.sub("", levels[-1])
+    lists = (found for pattern in (_RESULT, _GROUP_BY) for found in pattern.findall(outermost))
     return any(key and ordered.issuperset(key) for key in (*keys, *map(_COLUMN.findall, lists)))
 
 

@@ -134,7 +134,8 @@ def _stat(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None, follow_symlinks: 
     if found in notes.log_files and not is_aside():
         asks_kind = any(frame.f_code.co_name in _TESTS_OF_KIND for frame in callers())
         may_read_size = not (asks_kind or _READERS_OF_SIZE.isdisjoint(disk.loop.words))
-        if may_read_size or found in notes.unopened_log_files:
+        is_missing = found in notes.unopened_log_files and disk.overlay.status(found) is None
+        if may_read_size or is_missing:
             raise _lacks_records(found)
     return disk.status(found)
 
