@@ -24,9 +24,10 @@ from typing import Any
 
 from happysim.content.freeze import Frozen
 from happysim.content.snapshots.snapshot import are_equal_but_for_copying
-from happysim.errors import DeterminismError
+from happysim.errors import DeterminismError, NoClock
 from happysim.model.actions import Action, action_name
 from happysim.model.node import Node
+from happysim.model.picks import may_lead_to
 from happysim.model.program_node import is_searched_program
 from happysim.model.tcp.connections import FIRST, pair_with
 from happysim.model.tcp.notices import HALF_OPEN_NOTICE, is_notice
@@ -261,7 +262,13 @@ class NodeProcess(NodeFaults):
         """
         node = self._thaw(state.fields)
         host = new_host(self, node, state, event, name, picks)
-        failure = call_handler(self, name, node, host, state, event)
+        try:
+            failure = call_handler(self, name, node, host, state, event)
+        except NoClock:
+            if not event.choosing or may_lead_to(event.choosing, host._options, host._picks):
+                raise
+            # The readings of `event` are for other picks, which may need fewer.
+            return HandlerResult(DISABLED, host._options, tuple(host._picks))
         if failure is not None:  # The handler has raised an exception.
             return result_of_failure(self, failure, node, host, state, event, name)
         fields = self._freeze(node, self.name, host._where, state.fields)

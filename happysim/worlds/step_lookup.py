@@ -265,6 +265,8 @@ def moves_wanted(
     try:
         return tuple(moves_like(tables, slot, cell, wanted, only_its_picks))
     except NoClock:
+        if wanted.choosing and not only_its_picks:  # Only the others may read the clock.
+            return moves_wanted(tables, slot, cell, wanted, only_its_picks=True)
         # The handler reads its clock more often than the choice records, so it does not match.
         return ()
 
@@ -325,7 +327,7 @@ def _effects(
             envelope: Envelope = tables.envelopes.values[number]
             source = envelope.source
             rest = tables.network.take(inbox, number, source)
-            if not (wanted.reading or wanted.crashing or uncached):
+            if not (wanted.reading or wanted.crashing or uncached or choosing):
                 yield tables.delivery_effects(slot, state, number), rest, source
                 rest = tables.network.drop(inbox, number, source)
                 yield tables.ignored_effects(slot, state, number), rest, source

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from happysim import Faults, Node, Script, World, action, call, durable, on, ordered
+from happysim import Faults, Node, Script, Timing, World, action, call, durable, on, ordered
 from happysim.errors import ScheduleError
 from happysim.model.choice import Choice
 from happysim.worlds.schedule_steps import (
@@ -174,3 +174,31 @@ def test_a_step_with_a_time_runs_only_its_own_picks(picks):
     assert world.take(*find(world, wanted))["a"].total == picks
     assert len(world.tables.states[0]) <= 5
     assert len(world.choices()) == 400
+
+
+class Stamper(Node):
+    stamp: int = 0
+
+    def on_start(self, host):
+        host.set_timer("tick", seconds=1)
+        host.send(host.name, Ping(0))
+
+    def stamp_or_not(self, host):
+        readings = host.choose([2, 1, 0])
+        self.stamp = sum(host.now for _ in range(readings)) - 1
+
+    @on.timer("tick")
+    def tick(self, host):
+        self.stamp_or_not(host)
+
+    @on(Ping)
+    def ping(self, host, sender, ping):
+        self.stamp_or_not(host)
+
+
+@pytest.mark.parametrize("step", ["fire a tick", f"deliver a -> a {Ping(0)}"])
+@pytest.mark.parametrize(("rest", "stamp"), [("choosing 0", -1), ("choosing 1 reading 5", 4)])
+def test_a_step_is_found_although_its_other_picks_read_the_clock_more_often(step, rest, stamp):
+    world = World.of(Stamper("a"), timing=Timing())
+    wanted = Choice.parse(f"{step} {rest}", 10**9)
+    assert world.take(*find(world, wanted))["a"].stamp == stamp
