@@ -153,7 +153,7 @@ def reset_timers(world: World, choice: Choice) -> tuple[str, ...]:
     process, state = tables.processes[slot], tables.states[slot].values[world.state_number(slot)]
     if not (isinstance(process, NodeProcess) and isinstance(state, NodeState) and state.timers):
         return ()
-    event = event_in(world, choice)._replace(choosing=choice.choosing)
+    event = event_in(world, choice)
     if choice.reading and not (choice.crashing or tables.has_programs):
         bare = Choice(choice.kind, choice.node, choice.source, choice.what)
         effects = tables.replayed_effects(slot, world.state_number(slot), event, bare)
@@ -171,7 +171,8 @@ def event_in(world: World, choice: Choice) -> Event:
         number = tables.envelopes.with_text(tables.slot_of[choice.source], slot, choice.what)
         envelope = tables.envelopes.values[number]
     state = tables.states[slot].values[world.state_number(slot)]
-    return event_of(tables.processes[slot], state, choice, envelope)
+    event = event_of(tables.processes[slot], state, choice, envelope)
+    return event._replace(choosing=choice.choosing)
 
 
 def raised(run: Run) -> str | None:

@@ -244,7 +244,7 @@ def schedule_step(world: World, after: World, choice: Choice, slot: int) -> Sche
     envelope = _message_in_flight(world, choice, slot) if choice.kind is Kind.DELIVER else None
     state = tables.states[slot].values[world.state_number(slot)]
     process = tables.processes[slot]
-    event = event_of(process, state, choice, envelope)
+    event = event_of(process, state, choice, envelope)._replace(choosing=choice.choosing)
     outcome = outcome_of(process.run(state, event), choice)
     if choice.crashing:
         assert isinstance(process, NodeProcess)

@@ -108,7 +108,8 @@ class Step:
         if isinstance(process, ScriptProcess):
             found = {each.choosing: each.options for each in process._branches(state.answers)}
         elif process is not None:
-            process.run(state, event_of(process, state, self.choice, self._envelope), found)
+            event = event_of(process, state, self.choice, self._envelope)
+            process.run(state, event._replace(choosing=self.choice.choosing), found)
         return tuple(map(thaw, found.get(self.choice.choosing, ())))
 
     @property

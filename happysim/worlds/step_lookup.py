@@ -7,7 +7,7 @@ from a simulation can be replayed in a search, which has no clock.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import replace
 from itertools import chain
@@ -262,21 +262,26 @@ def moves_wanted(
     `cell` is the number of the process's local state and inbox. With `only_its_picks`, the steps
     with other results of `host.choose` may be missing.
     """
-    try:
+    with suppress(NoClock):
         return tuple(moves_like(tables, slot, cell, wanted, only_its_picks))
-    except NoClock:
-        if wanted.choosing and not only_its_picks:  # Only the others may read the clock.
-            return moves_wanted(tables, slot, cell, wanted, only_its_picks=True)
-        # The handler reads its clock more often than the choice records, so it does not match.
-        return ()
+    if wanted.choosing:  # The cache has all picks, and only the others may read the clock.
+        with suppress(NoClock):
+            return tuple(moves_like(tables, slot, cell, wanted, only_its_picks=True, uncached=True))
+    # The handler reads its clock more often than the choice records, so it does not match.
+    return ()
 
 
 def moves_like(
-    tables: Tables, slot: int, cell: int, wanted: Choice, only_its_picks: bool = False
+    tables: Tables,
+    slot: int,
+    cell: int,
+    wanted: Choice,
+    only_its_picks: bool = False,
+    uncached: bool = False,
 ) -> Iterator[Move]:
     """Yield the steps of process `slot` that could be `wanted`, using the clock readings in it.
 
-    The arguments are those of `moves_wanted`.
+    With `uncached`, the handler runs again. The other arguments are those of `moves_wanted`.
     """
     state, inbox = tables.cells[slot].values[cell]
     if wanted.kind is Kind.CRASH:
@@ -288,7 +293,8 @@ def moves_like(
         yield from (move for move in moves if move.choice.in_outage == wanted.in_outage)
     else:
         choosing = wanted.choosing if only_its_picks else ""
-        for effects, rest, source in _effects(tables, slot, state, inbox, wanted, False, choosing):
+        found = _effects(tables, slot, state, inbox, wanted, uncached, choosing)
+        for effects, rest, source in found:
             for effect in effects:
                 choice = effect.choice
                 if wanted.reading:
@@ -327,7 +333,7 @@ def _effects(
             envelope: Envelope = tables.envelopes.values[number]
             source = envelope.source
             rest = tables.network.take(inbox, number, source)
-            if not (wanted.reading or wanted.crashing or uncached or choosing):
+            if not (wanted.reading or wanted.crashing or uncached):
                 yield tables.delivery_effects(slot, state, number), rest, source
                 rest = tables.network.drop(inbox, number, source)
                 yield tables.ignored_effects(slot, state, number), rest, source
