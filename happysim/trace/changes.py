@@ -20,7 +20,7 @@ from happysim.search.schedule import Run
 from happysim.step.local_step import Event, NodeState
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.step_lookup import event_of, find
+from happysim.worlds.step_lookup import event_with_picks, find
 from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World
 
@@ -171,8 +171,7 @@ def event_in(world: World, choice: Choice) -> Event:
         number = tables.envelopes.with_text(tables.slot_of[choice.source], slot, choice.what)
         envelope = tables.envelopes.values[number]
     state = tables.states[slot].values[world.state_number(slot)]
-    event = event_of(tables.processes[slot], state, choice, envelope)
-    return event._replace(choosing=choice.choosing)
+    return event_with_picks(tables.processes[slot], state, choice, envelope)
 
 
 def raised(run: Run) -> str | None:

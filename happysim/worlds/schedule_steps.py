@@ -24,7 +24,7 @@ from happysim.step.local_step import Event as LocalEvent
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.state_texts import message_text
-from happysim.worlds.step_lookup import event_of, find, not_enabled, readings_of
+from happysim.worlds.step_lookup import event_of, event_with_picks, find, not_enabled, readings_of
 from happysim.worlds.tables.rows import Cell, Envelope, Move
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.tables.tcp_tables import TcpTables
@@ -244,7 +244,7 @@ def schedule_step(world: World, after: World, choice: Choice, slot: int) -> Sche
     envelope = _message_in_flight(world, choice, slot) if choice.kind is Kind.DELIVER else None
     state = tables.states[slot].values[world.state_number(slot)]
     process = tables.processes[slot]
-    event = event_of(process, state, choice, envelope)._replace(choosing=choice.choosing)
+    event = event_with_picks(process, state, choice, envelope)
     outcome = outcome_of(process.run(state, event), choice)
     if choice.crashing:
         assert isinstance(process, NodeProcess)

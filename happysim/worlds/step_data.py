@@ -20,7 +20,7 @@ from happysim.step.guards import action_arguments
 from happysim.step.local_step import is_response, response_parts
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.step_lookup import event_of
+from happysim.worlds.step_lookup import event_of, event_with_picks
 from happysim.worlds.tables.rows import Envelope
 from happysim.worlds.world import World
 
@@ -108,8 +108,7 @@ class Step:
         if isinstance(process, ScriptProcess):
             found = {each.choosing: each.options for each in process._branches(state.answers)}
         elif process is not None:
-            event = event_of(process, state, self.choice, self._envelope)
-            process.run(state, event._replace(choosing=self.choice.choosing), found)
+            process.run(state, event_with_picks(process, state, self.choice, self._envelope), found)
         return tuple(map(thaw, found.get(self.choice.choosing, ())))
 
     @property

@@ -365,6 +365,14 @@ def _bare(choice: Choice) -> Choice:
     return replace(choice, choosing="", reading="", drawing="", at=None)
 
 
+def event_with_picks(
+    process: Process, state: NodeState | ScriptState, choice: Choice, envelope: Envelope | None
+) -> Event:
+    """Like `event_of`, but a node may skip other picks, which may be many or need more readings."""
+    event = event_of(process, state, choice, envelope)
+    return event._replace(choosing=choice.choosing) if isinstance(process, NodeProcess) else event
+
+
 def event_of(
     process: Process,
     state: NodeState | ScriptState,
