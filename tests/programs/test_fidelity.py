@@ -174,6 +174,7 @@ def runs(*statements):
         ),
         ("select id from wallet order by coins limit 1", "rows without ORDER BY"),
         ("select id from wallet order by coins, id limit 1", None),
+        ("select * from wallet w left join log on true order by w.id", "rows without ORDER BY"),
         slow_case(
             "select distinct on (coins) id from wallet order by coins", "rows without ORDER BY"
         ),

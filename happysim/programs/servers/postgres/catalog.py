@@ -166,10 +166,11 @@ class Catalog:
         return self._has_open_order[text]
 
     def may_have_ties(self, text: str) -> bool:
-        """Return whether the `ORDER BY` of the SQL `text` lacks a unique key of a table."""
-        # The name of a table stands for its whole row.
-        keys = ([*self._keys[title], [title]] for title in self._tables_in(text))
-        return not all(orders_by_key(text, of_table) for of_table in keys)
+        """Return whether the `ORDER BY` of the SQL `text` may leave different rows tied."""
+        named = self._tables_in(text)
+        # The name of a table stands for its whole row. In a join, `id` may be of either table.
+        keys = [*self._keys[named[0]], named] if len(named) == 1 else []
+        return bool(named) and not orders_by_key(text, keys)
 
     def _tables_in(self, text: str) -> list[str]:
         words = set(WORD.findall(text.lower()))
